@@ -32,6 +32,6 @@ revision=$(sha256sum "${CARGO_TARGET_DIR:-$root/target}/release/bizra-image" | c
 echo "helm upgrade --install bizra charts/bizra-operator --namespace bizra-system --create-namespace"
 "$root/scripts/step.sh" helm "$helm" upgrade --install bizra "$root/charts/bizra-operator" \
     --namespace bizra-system --create-namespace --wait --timeout 600s \
-    --set statusIntervalSeconds=2 --set probeIntervalSeconds=2 --set repairCoolDownSeconds=30 \
+    --set replicas=1 --set statusIntervalSeconds=2 --set probeIntervalSeconds=2 --set repairCoolDownSeconds=30 \
     --set "image.repository=${image%:*}" --set-string "image.tag=${image##*:}" --set-string "podAnnotations.bizra\.io/binary=$revision"
 [[ $cluster != existing ]] || kubectl label --overwrite namespace bizra-system bizra.io/demo=true >/dev/null

@@ -1,5 +1,12 @@
-# Number of operator replicas. One is the leader, and the others are on standby.
-replicas: 1
+# Number of operator replicas. One is the leader, and the others are on standby. An evicted node gets a new pod only
+# while a replica runs.
+replicas: 2
+
+podDisruptionBudget:
+  # Create a PodDisruptionBudget for the operator's pods.
+  enabled: true
+  # Number or percentage of replicas that a drain may evict at once.
+  maxUnavailable: 1
 
 # Operator image. It also contains the node, and is the default image for nodes.
 image:
@@ -11,11 +18,26 @@ image:
 imagePullSecrets: []
 
 # Image for nodes whose spec has no image, such as "registry/bizra:1.0". If empty, nodes use the operator image.
+# Existing networks keep the default that they were created with.
 defaultNodeImage: ""
 
 # Namespaces to watch. If empty, the operator watches all namespaces. Otherwise, it gets a Role in each listed namespace
 # instead of a ClusterRole.
 watchNamespaces: []
+
+# ValidatingAdmissionPolicies that limit the images, Secrets and service accounts of the pods in the watched namespaces
+# that a Network's author or the operator can obtain. In the lists, "*" matches any text. See docs/tenants.md.
+admissionPolicy:
+  # Create the policies. This needs permission to create cluster-scoped objects.
+  enabled: false
+  # What happens on a violation: [Deny], or [Warn, Audit] to test the lists first.
+  actions: [Deny]
+  # Image repositories, without tag. Those of the default node, Envoy, rate-limit and Redis images are always allowed.
+  imageRepositories: []
+  # Secrets that projections and gateways may mount. Assume that the author of a Network can read them.
+  secrets: []
+  # Service accounts that pods may use, in addition to "default".
+  serviceAccounts: []
 
 crds:
   # Install the CRDs. Uninstalling the chart does not delete them.
@@ -52,17 +74,32 @@ resources:
 nodeSelector: {}
 tolerations: []
 affinity: {}
+# If empty, the replicas prefer different hosts.
 topologySpreadConstraints: []
 priorityClassName: ""
 podLabels: {}
 podAnnotations: {}
+# Fields that override those of the restricted security contexts of the operator's pod and of its container.
+podSecurityContext: {}
+securityContext: {}
 
 networkPolicy:
   # Create a NetworkPolicy for the operator's pod. It allows only DNS, the nodes' admin ports and the traffic below.
   enabled: true
   # NetworkPolicy peers that may scrape the operator's metrics.
   monitoring:
-    - namespaceSelector: {}
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/name: prometheus
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: monitoring
+      podSelector:
+        matchLabels:
+          app.kubernetes.io/name: prometheus
+    - namespaceSelector:
+        matchLabels:
+          bizra.io/monitoring: "true"
       podSelector:
         matchLabels:
           app.kubernetes.io/name: prometheus

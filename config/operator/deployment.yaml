@@ -3,7 +3,7 @@ kind: Deployment
 metadata:
   name: bizra-operator
 spec:
-  replicas: 1
+  replicas: 2
   selector:
     matchLabels:
       app.kubernetes.io/name: bizra-operator
@@ -14,6 +14,13 @@ spec:
     spec:
       nodeSelector:
         kubernetes.io/os: linux
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: bizra-operator
       serviceAccountName: bizra-operator
       automountServiceAccountToken: true
       securityContext:

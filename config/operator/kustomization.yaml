@@ -8,4 +8,5 @@ resources:
   - rbac.yaml
   - network-policy.yaml
   - deployment.yaml
+  - disruption-budget.yaml
   - service.yaml

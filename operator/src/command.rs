@@ -21,7 +21,7 @@ use crate::{
     operator::{LEASE, operate},
     probe::PollSettings,
     resources::{node::parse_image, platform::Platform},
-    runtime::{Leadership, LeaseSettings, unknown_fields},
+    runtime::{Candidate, Leadership, LeaseSettings, unknown_fields},
     server::{Health, router},
 };
 
@@ -215,8 +215,9 @@ async fn lead(
             return Ok(None);
         }
         tracing::info!(identity = %arguments.identity, "waiting for leadership");
-        let (namespace, identity) = (&arguments.operator_namespace, &arguments.identity);
-        let mut leadership = Leadership::start(config, namespace, LEASE, identity, LeaseSettings::default())?;
+        let candidate = Candidate { identity: arguments.identity.clone(), namespaces: arguments.namespaces.clone() };
+        let mut leadership =
+            Leadership::start(config, &arguments.operator_namespace, LEASE, candidate, LeaseSettings::default())?;
         let tenure = leadership.acquired().await?;
         Ok::<_, Failure>(Some((leadership, tenure)))
     };

@@ -13,7 +13,8 @@ use crate::{
     runtime::{EventRecorder, counted},
 };
 
-/// Name of the lease that the leader holds, in the operator's namespace.
+/// Name of the Lease in the operator's namespace. All releases and versions use this name, so that they exclude each
+/// other from the namespaces that they have in common.
 pub const LEASE: &str = "bizra-operator";
 
 /// Number of polling rounds for which a node's response stays valid.

@@ -40,6 +40,24 @@ true
 {{- end -}}
 {{- end -}}
 
+{{- define "bizra-operator.nodeImage" -}}
+{{- .Values.defaultNodeImage | default (include "bizra-operator.image" .) -}}
+{{- end -}}
+
+{{- /* The first map of the list as YAML, with the fields of the second. Unlike with `merge`, false and 0 override. */ -}}
+{{- define "bizra-operator.overridden" -}}
+{{- $fields := first . -}}
+{{- range $name, $value := last . -}}
+{{- $_ := set $fields $name $value -}}
+{{- end -}}
+{{- toYaml $fields -}}
+{{- end -}}
+
+{{- /* A regular expression that matches any name of the list, in which "*" stands for any text. */ -}}
+{{- define "bizra-operator.anyOf" -}}
+({{ join "|" . | replace "." "[.]" | replace "*" ".*" }})
+{{- end -}}
+
 {{- /* "true" if the chart creates monitors, alert rules and dashboards. */ -}}
 {{- define "bizra-operator.isMonitored" -}}
 {{- if or (eq .Values.metrics.mode "Enabled") (and (eq .Values.metrics.mode "Auto") (.Capabilities.APIVersions.Has "monitoring.coreos.com/v1")) -}}
@@ -52,4 +70,14 @@ true
 {{- toYaml . }}
 {{ end }}
 {{- include "bizra-operator.labels" . }}
+{{- end -}}
+
+{{- /* The validations that both admission policies share. Each variable lists the names that are not allowed. */ -}}
+{{- define "bizra-operator.allowlists" -}}
+- expression: size(variables.repositories) == 0
+  messageExpression: "'image ' + variables.repositories[0] + ' is not allowed; use another, or ask an administrator to add its repository to the chart value admissionPolicy.imageRepositories'"
+- expression: size(variables.secrets) == 0
+  messageExpression: "'Secret ' + variables.secrets[0] + ' is not allowed; use another, or ask an administrator to add it to the chart value admissionPolicy.secrets'"
+- expression: size(variables.accounts) == 0
+  messageExpression: "'service account ' + variables.accounts[0] + ' is not allowed; use another, or ask an administrator to add it to the chart value admissionPolicy.serviceAccounts'"
 {{- end -}}

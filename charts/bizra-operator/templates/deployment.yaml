@@ -27,14 +27,11 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        {{- if not (include "bizra-operator.idsFromPlatform" .) }}
-        runAsUser: 65532
-        runAsGroup: 65532
-        {{- end }}
-        seccompProfile:
-          type: RuntimeDefault
+      {{- $pod := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
+      {{- if not (include "bizra-operator.idsFromPlatform" .) }}
+      {{- $pod = merge $pod (dict "runAsUser" 65532 "runAsGroup" 65532) }}
+      {{- end }}
+      securityContext: {{- include "bizra-operator.overridden" (list $pod .Values.podSecurityContext) | nindent 8 }}
       containers:
         - name: operator
           image: {{ include "bizra-operator.image" . | quote }}
@@ -64,7 +61,7 @@ spec:
             - name: MALLOC_TRIM_THRESHOLD_
               value: "131072"
             - name: BIZRA_DEFAULT_NODE_IMAGE
-              value: {{ .Values.defaultNodeImage | default (include "bizra-operator.image" .) | quote }}
+              value: {{ include "bizra-operator.nodeImage" . | quote }}
             {{- with .Values.watchNamespaces }}
             - name: BIZRA_NAMESPACES
               value: {{ join "," . | quote }}
@@ -96,11 +93,8 @@ spec:
               port: http
             periodSeconds: 2
           resources: {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
+          {{- $container := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+          securityContext: {{- include "bizra-operator.overridden" (list $container .Values.securityContext) | nindent 12 }}
       nodeSelector: {{- toYaml (merge (dict) .Values.nodeSelector (dict "kubernetes.io/os" "linux")) | nindent 8 }}
       {{- with .Values.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}
@@ -108,6 +102,13 @@ spec:
       {{- with .Values.affinity }}
       affinity: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.topologySpreadConstraints }}
-      topologySpreadConstraints: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      topologySpreadConstraints:
+        {{- with .Values.topologySpreadConstraints }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "bizra-operator.selector" $ | nindent 14 }}
+        {{- end }}

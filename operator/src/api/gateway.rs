@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::ResourceRequirements;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ImageSpec, SecretReference};
+use super::{ImageSpec, SecretReference, WorkloadSpec};
 
 /// `https://host:port/path`. The port and the path are optional, and the port is at most 65,535.
 const URI: &str = r"^https?://[a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?(:([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]))?(/[!-~]*)?$";
@@ -54,6 +54,10 @@ pub struct GatewaySpec {
     /// TLS certificate of the gateway. If unset, the gateway serves plaintext.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<GatewayTlsSpec>,
+
+    /// Settings of the pods of Envoy, the rate-limit service and Redis.
+    #[serde(flatten)]
+    pub workload: WorkloadSpec,
 }
 
 fn default_replicas() -> i32 {

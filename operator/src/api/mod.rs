@@ -2,6 +2,7 @@
 
 mod bizra_node;
 mod gateway;
+mod label_rules;
 mod modes;
 mod network;
 mod node_pool;
@@ -10,6 +11,7 @@ mod projection;
 mod reference;
 mod schema;
 mod validator;
+mod workload;
 
 pub use bizra_node::{
     BizraNode, BizraNodeSpec, BizraNodeStatus, NetworkReference, Repair, RepairAction, RepairCause, USED_IMAGES_MAX,
@@ -35,6 +37,7 @@ pub use validator::{
     NodeReference, OwnerSpec, PendingTransaction, Refusal, SagaRecord, SagaStep, UnbondingStake, Validator,
     ValidatorDeletionPolicy, ValidatorSpec, ValidatorStatus,
 };
+pub use workload::WorkloadSpec;
 
 /// Default grace period before a host is considered lost.
 pub(crate) fn default_host_grace_seconds() -> i32 {
@@ -96,6 +99,8 @@ pub mod condition {
     pub const GATEWAY_READY: &str = "GatewayReady";
     /// The database of every projection has caught up with the chain. Present only if the spec has projections.
     pub const PROJECTIONS_READY: &str = "ProjectionsReady";
+    /// A field of the spec has no effect. The message names it and gives the remedy. Present only while true.
+    pub const SETTINGS_IGNORED: &str = "SettingsIgnored";
     /// One host or zone runs validators with at least a third of the power, so losing it halts the chain. Present only
     /// while true.
     pub const POWER_CONCENTRATED: &str = "PowerConcentrated";

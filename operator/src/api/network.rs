@@ -188,6 +188,13 @@ pub struct NetworkSpec {
     pub acknowledged_jailings: Vec<String>,
 }
 
+impl Network {
+    /// The namespace of the operator that has claimed the network.
+    pub fn operator(&self) -> Option<&str> {
+        self.status.as_ref()?.operator.as_deref()
+    }
+}
+
 impl NetworkSpec {
     /// The policy that the chain should have.
     pub fn policy(&self) -> Policy {
@@ -443,11 +450,19 @@ pub struct NetworkPolicySpec {
     #[schemars(length(max = 16))]
     pub clients: Option<Vec<NetworkPolicyPeer>>,
 
-    /// `NetworkPolicy` peers that may read the metrics. Defaults to pods in any namespace with the label
-    /// `app.kubernetes.io/name: prometheus`. An empty list admits no peers. Kubelet probes are always allowed.
+    /// `NetworkPolicy` peers that may read the metrics. Defaults to pods with the label
+    /// `app.kubernetes.io/name: prometheus` in this namespace, in the namespace `monitoring`, and in namespaces with
+    /// the label `bizra.io/monitoring: "true"`. An empty list admits no peers. Kubelet probes are always allowed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub monitoring: Option<Vec<NetworkPolicyPeer>>,
+
+    /// `NetworkPolicy` peers to which the nodes may send traces, on the port of `tracesEndpoint`. If unset, the peers
+    /// are the namespace of the Service that `tracesEndpoint` names, or its IP address and all pods. For an external
+    /// host name, they are all addresses. An empty list allows no traces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16))]
+    pub traces: Option<Vec<NetworkPolicyPeer>>,
 }
 
 /// Whether the nodes are isolated.

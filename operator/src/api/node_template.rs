@@ -91,6 +91,11 @@ pub struct NodeTemplate {
     #[schemars(length(min = 1, max = 253), regex(pattern = OBJECT_NAME))]
     pub priority_class_name: Option<String>,
 
+    /// Service account of the pod, in the same namespace. Its token is not mounted. Defaults to `default`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253), regex(pattern = OBJECT_NAME))]
+    pub service_account_name: Option<String>,
+
     /// Labels and annotations added to the pod.
     #[serde(default)]
     pub pod: PodMetadataSpec,

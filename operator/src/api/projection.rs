@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::ResourceRequirements;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::SecretReference;
+use super::{SecretReference, WorkloadSpec};
 
 /// A projection: a process that reads from full nodes and keeps an external database up to date with the chain.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
@@ -32,6 +32,17 @@ pub struct ProjectionSpec {
     /// Compute resources. Defaults to 100m of CPU and 256Mi of memory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourceRequirements>,
+
+    /// Settings of the pod.
+    #[serde(flatten)]
+    pub workload: WorkloadSpec,
+}
+
+impl ProjectionSpec {
+    /// True if `keepGib` differs from its default.
+    pub fn sets_keep_gib(&self) -> bool {
+        self.keep_gib != default_keep_gib()
+    }
 }
 
 fn default_keep_gib() -> i32 {

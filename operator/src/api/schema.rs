@@ -7,7 +7,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::CustomResourceExt;
 use serde_json::{Map, Value, json};
 
-use super::{BizraNode, Network, NodePool, Validator, bizra_node, network, node_pool, validator};
+use super::{BizraNode, Network, NodePool, Validator, bizra_node, label_rules, network, node_pool, validator};
 
 /// Name of an object that a spec refers to: a DNS subdomain.
 pub(super) const OBJECT_NAME: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
@@ -25,7 +25,7 @@ const MAX_LENGTH: u64 = 1024;
 const ARGO_CD: (&str, &str) = ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false");
 
 /// Description of `status.conditions`.
-const CONDITIONS: &str = "Conditions, by type. True is the healthy status, except for these types, which report an abnormal state: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated.";
+const CONDITIONS: &str = "Conditions, by type. True is the healthy status, except for these types, which report an abnormal state: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated, SettingsIgnored.";
 
 /// Returns the installable CRDs of all kinds.
 pub fn definitions() -> Result<Vec<CustomResourceDefinition>, serde_json::Error> {
@@ -62,13 +62,14 @@ fn definition<K: CustomResourceExt>() -> Result<CustomResourceDefinition, serde_
     // The derived schema includes the long descriptions of embedded Kubernetes types, which would make the CRD too
     // large.
     bound(schema, Origin::Ours);
+    label_rules::add(&mut schema["properties"]["spec"]);
     schema["x-kubernetes-validations"] = name_rules(&kind);
     schema["properties"]["status"]["default"] = json!({"observedGeneration": -1});
     schema["properties"]["status"]["properties"]["observedGeneration"]["default"] = json!(-1);
     let conditions = &mut schema["properties"]["status"]["properties"]["conditions"];
     conditions["x-kubernetes-list-type"] = json!("map");
     conditions["x-kubernetes-list-map-keys"] = json!(["type"]);
-    conditions["maxItems"] = json!(16);
+    conditions["maxItems"] = json!(32);
     conditions["description"] = json!(CONDITIONS);
     conditions["items"]["properties"]["message"]["maxLength"] = json!(32768);
     for name in ["lastTransitionTime", "message", "observedGeneration", "reason", "status", "type"] {
@@ -125,7 +126,7 @@ enum Origin {
 }
 
 /// Fields of the spec that are embedded Kubernetes types.
-pub(super) const EMBEDDED: [&str; 5] = ["affinity", "tolerations", "resources", "clients", "monitoring"];
+pub(super) const EMBEDDED: [&str; 6] = ["affinity", "tolerations", "resources", "clients", "monitoring", "traces"];
 
 /// Bounds lists and strings, drops formats that the API server does not support, and removes the descriptions of
 /// embedded Kubernetes types.

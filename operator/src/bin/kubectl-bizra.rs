@@ -8,8 +8,11 @@ use std::{
 };
 
 use bizra_operator::plugin::{
-    NetworkHealth, QueryError, Verdict, ask,
+    NetworkHealth, QueryError, Verdict,
+    arguments::{self, Reference},
+    ask,
     complete::complete,
+    connection::Connection,
     doctor::{Findings, doctor},
     logs::{Line, Selection, logs},
     order::{CommandError, fence, restart, unfence},
@@ -21,10 +24,7 @@ use bizra_operator::plugin::{
 };
 use clap::{Args, CommandFactory as _, Parser, Subcommand, ValueEnum};
 use k8s_openapi::jiff::Timestamp;
-use kube::{
-    Client, Config,
-    config::{KubeConfigOptions, KubeconfigError},
-};
+use kube::{Client, config::KubeconfigError};
 use serde::Serialize;
 
 const EXAMPLES: &str = "\
@@ -50,26 +50,23 @@ Examples:
 
 const LOGS_EXAMPLES: &str = "\
 Examples:
-  kubectl bizra logs demo --since 300   # Show the last five minutes
-  kubectl bizra logs demo --tail 10 -f  # Show recent lines, then stream new ones";
+  kubectl bizra logs demo --since 5m    # Show the last five minutes
+  kubectl bizra logs demo --tail 10 -f  # Show recent lines, then stream new ones
+  kubectl bizra logs demo-v0 -p         # Show why one node last exited";
 
 const WAIT_EXAMPLES: &str = "\
 Examples:
-  kubectl bizra wait demo                                 # Wait until the network is ready
-  kubectl bizra wait demo --for height=1200 --timeout 60  # Wait up to a minute for block 1200";
+  kubectl bizra wait demo                                  # Wait until the network is ready
+  kubectl bizra wait demo --for height=1200 --timeout 60s  # Wait up to a minute for block 1200";
 
 /// Inspect and operate BIZRA networks without risking quorum.
 #[derive(Parser)]
 #[command(name = "kubectl-bizra", bin_name = "kubectl bizra", version, after_help = EXAMPLES)]
 struct Cli {
-    /// Namespace to use; defaults to the namespace of the context.
-    #[arg(short, long, global = true)]
-    namespace: Option<String>,
-    /// Kubeconfig context to use.
-    #[arg(long, global = true)]
-    context: Option<String>,
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    connection: Connection,
 }
 
 #[derive(Subcommand)]
@@ -82,6 +79,7 @@ enum Command {
     /// Show block rate, transaction rate and resource usage until interrupted.
     Top {
         /// Name of a Network; defaults to all networks.
+        #[arg(value_parser = arguments::network)]
         network: Option<String>,
         /// Print one sample and exit.
         #[arg(long)]
@@ -108,8 +106,14 @@ enum Command {
     ///
     /// Each node restarts only after the previous one is in sync again.
     #[command(after_help = RESTART_EXAMPLES)]
-    Restart(Order),
-    /// Show the logs of all nodes of a network, merged by time.
+    Restart {
+        /// Name of a `BizraNode` or a Network.
+        name: Reference,
+        /// Maximum time to wait for each node, such as 90s or 5m.
+        #[arg(long, value_name = "DURATION", default_value = "300s", value_parser = arguments::duration)]
+        timeout: Duration,
+    },
+    /// Show the logs of one node, or of all nodes of a network merged by time.
     #[command(after_help = LOGS_EXAMPLES)]
     Logs(LogsArguments),
     /// Write a support bundle with objects, events and metrics to a directory.
@@ -117,6 +121,7 @@ enum Command {
     /// The bundle contains neither Secrets nor the values of environment variables.
     Report {
         /// Name of the Network.
+        #[arg(value_parser = arguments::network)]
         network: String,
         /// Directory to create; defaults to `bizra-report-NETWORK`.
         #[arg(long, value_name = "DIR")]
@@ -131,13 +136,14 @@ enum Command {
     /// if a volume could not be read.
     Recover {
         /// Name of the Network.
+        #[arg(value_parser = arguments::network)]
         network: String,
         /// Directory to create; defaults to `bizra-recover-NETWORK`.
         #[arg(long, value_name = "DIR")]
         out: Option<PathBuf>,
-        /// Maximum time to wait for each volume, in seconds.
-        #[arg(long, value_name = "SECONDS", default_value_t = 120)]
-        timeout: u64,
+        /// Maximum time to wait for each volume, such as 90s or 5m.
+        #[arg(long, value_name = "DURATION", default_value = "120s", value_parser = arguments::duration)]
+        timeout: Duration,
     },
     /// Print the manual page, for `man`.
     #[command(hide = true)]
@@ -146,22 +152,25 @@ enum Command {
     #[command(after_help = WAIT_EXAMPLES)]
     Wait {
         /// Name of the Network.
+        #[arg(value_parser = arguments::network)]
         network: String,
-        /// Goal to wait for: ready, current (every node matches the spec), progress (a new block), or height=N.
+        /// Goal to wait for: ready, current (every node matches the spec), progress (a new block), height=N, or
+        /// condition=TYPE, optionally followed by =STATUS.
         #[arg(long = "for", value_name = "GOAL", default_value = "ready")]
         goal: Goal,
-        /// Maximum time to wait, in seconds.
-        #[arg(long, value_name = "SECONDS", default_value_t = 300)]
-        timeout: u64,
+        /// Maximum time to wait, such as 90s or 5m.
+        #[arg(long, value_name = "DURATION", default_value = "300s", value_parser = arguments::duration)]
+        timeout: Duration,
     },
 }
 
 #[derive(Args)]
 struct NetworkSelection {
     /// Name of a Network; defaults to all networks.
+    #[arg(value_parser = arguments::network)]
     network: Option<String>,
     /// Include networks in all namespaces.
-    #[arg(short = 'A', long, conflicts_with = "namespace")]
+    #[arg(short = 'A', long)]
     all_namespaces: bool,
     /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
@@ -170,26 +179,33 @@ struct NetworkSelection {
 
 #[derive(Args)]
 struct Order {
-    /// Name of a `BizraNode`; `restart` also accepts the name of a Network.
+    /// Name of a `BizraNode`.
+    #[arg(value_parser = arguments::node)]
     name: String,
-    /// Maximum time to wait for each node, in seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
-    timeout: u64,
+    /// Maximum time to wait for the node, such as 90s or 5m.
+    #[arg(long, value_name = "DURATION", default_value = "300s", value_parser = arguments::duration)]
+    timeout: Duration,
 }
 
 #[derive(Args)]
 struct LogsArguments {
-    /// Name of the Network.
-    network: String,
+    /// Name of a Network or a `BizraNode`.
+    name: Reference,
     /// Stream new lines as they are logged.
     #[arg(short, long)]
     follow: bool,
-    /// Show only lines newer than this many seconds.
-    #[arg(long, value_name = "SECONDS")]
-    since: Option<u32>,
-    /// Show only this many of each node's most recent lines.
-    #[arg(long, value_name = "LINES")]
-    tail: Option<u32>,
+    /// Show the log of each node's previous container.
+    #[arg(short, long)]
+    previous: bool,
+    /// Show only lines newer than this duration, such as 30s or 5m.
+    #[arg(long, value_name = "DURATION", value_parser = arguments::duration)]
+    since: Option<Duration>,
+    /// Show only lines after this time, in RFC 3339 format.
+    #[arg(long, value_name = "TIME", conflicts_with = "since")]
+    since_time: Option<Timestamp>,
+    /// Show only this many of each node's most recent lines; -1 shows all.
+    #[arg(long, value_name = "LINES", allow_negative_numbers = true)]
+    tail: Option<i64>,
     /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: OutputFormat,
@@ -202,6 +218,8 @@ enum OutputFormat {
     Text,
     /// Machine-readable JSON.
     Json,
+    /// Machine-readable YAML.
+    Yaml,
 }
 
 /// Why a command failed.
@@ -256,13 +274,14 @@ fn print_all<T: Serialize>(items: &[T], format: OutputFormat, show: impl Fn(&T) 
     print(&match format {
         OutputFormat::Text => items.iter().map(show).collect::<Vec<_>>().join("\n"),
         OutputFormat::Json => serde_json::to_string_pretty(items).unwrap_or_default() + "\n",
+        OutputFormat::Yaml => serde_yaml_ng::to_string(items).unwrap_or_default(),
     });
 }
 
 /// Lists the networks and nodes in the context's namespace. Returns nothing if the lookup fails or is slow.
 async fn names() -> Vec<String> {
     let listed = async {
-        let config = Config::from_kubeconfig(&KubeConfigOptions::default()).await.ok()?;
+        let config = Connection::default().config().await.ok()?;
         let namespace = config.default_namespace.clone();
         bizra_operator::plugin::names(&Client::try_from(config).ok()?, &namespace).await.ok()
     };
@@ -289,14 +308,34 @@ async fn top(client: &Client, namespace: &str, network: Option<&str>, once: bool
     }
 }
 
+impl LogsArguments {
+    async fn run(self, client: &Client, namespace: &str) -> Result<(), CommandError> {
+        let seconds = self.since.and_then(|since| i64::try_from(since.as_millis().div_ceil(1000)).ok());
+        let selection = Selection {
+            since_seconds: seconds.filter(|seconds| *seconds > 0),
+            since_time: self.since_time,
+            tail_lines: self.tail.filter(|lines| *lines >= 0),
+            follow: self.follow,
+            previous: self.previous,
+        };
+        let take = |line: &Line| {
+            print(&match self.output {
+                OutputFormat::Text => line.text() + "\n",
+                OutputFormat::Json => line.json() + "\n",
+                // JSON is YAML, too.
+                OutputFormat::Yaml => format!("- {}\n", line.json()),
+            })
+        };
+        logs(client, (namespace, &self.name), selection, take).await
+    }
+}
+
 impl Cli {
     async fn run(self) -> Result<ExitCode, Failure> {
-        let options = KubeConfigOptions { context: self.context, ..KubeConfigOptions::default() };
-        let config = Config::from_kubeconfig(&options).await?;
-        let namespace = self.namespace.unwrap_or_else(|| config.default_namespace.clone());
+        let config = self.connection.config().await?;
+        let namespace = config.default_namespace.clone();
         let client = Client::try_from(config)?;
         let at = |networks: &NetworkSelection| (!networks.all_namespaces).then_some(namespace.as_str());
-        let seconds = Duration::from_secs;
         match self.command {
             Command::Status(networks) => {
                 let statuses = ask(&client, at(&networks), networks.network.as_deref()).await?;
@@ -316,36 +355,29 @@ impl Cli {
                 return Ok(ExitCode::from(u8::from(!is_healthy)));
             }
             Command::Fence { order: Order { name, timeout }, force } => {
-                fence(&client, (&namespace, &name), force, seconds(timeout)).await?;
+                fence(&client, (&namespace, &name), force, timeout).await?;
                 print(&format!("{name} is fenced and confirms that it is not signing\n"));
             }
             Command::Unfence(Order { name, timeout }) => {
-                unfence(&client, (&namespace, &name), seconds(timeout)).await?;
+                unfence(&client, (&namespace, &name), timeout).await?;
                 print(&format!("{name} may sign again\n"));
             }
-            Command::Restart(Order { name, timeout }) => {
+            Command::Restart { name, timeout } => {
                 let report_step = |step: String| {
                     print(&(step + "\n"));
                 };
-                restart(&client, (&namespace, &name), seconds(timeout), report_step).await?;
+                restart(&client, (&namespace, &name), timeout, report_step).await?;
             }
-            Command::Logs(LogsArguments { network, follow, since, tail, output }) => {
-                let selection =
-                    Selection { since_seconds: since.map(i64::from), tail_lines: tail.map(i64::from), follow };
-                let take = |line: &Line| {
-                    print(&((if output == OutputFormat::Json { line.json() } else { line.text() }) + "\n"))
-                };
-                logs(&client, (&namespace, &network), selection, take).await?;
-            }
+            Command::Logs(arguments) => arguments.run(&client, &namespace).await?,
             Command::Recover { network, out, timeout } => {
                 let directory = out.unwrap_or_else(|| PathBuf::from(format!("bizra-recover-{network}")));
-                let surveyed = recover::survey(&client, (&namespace, &network), &directory, seconds(timeout)).await?;
+                let surveyed = recover::survey(&client, (&namespace, &network), &directory, timeout).await?;
                 print(&recover::show(&directory, &surveyed));
                 return Ok(ExitCode::from(u8::from(!surveyed.iter().all(|node| node.has_key))));
             }
             Command::Man => {}
             Command::Wait { network, goal, timeout } => {
-                wait(&client, (&namespace, &network), goal, seconds(timeout)).await?;
+                wait(&client, (&namespace, &network), goal, timeout).await?;
             }
         }
         Ok(ExitCode::SUCCESS)

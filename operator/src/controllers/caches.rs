@@ -27,6 +27,10 @@ use crate::{
 const OF_A_NETWORK: &str = labels::NETWORK;
 /// The annotation written by `kubectl apply`. It is as large as the object.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+/// Cache budget of a namespace for a kind of which every node has one object.
+const NODE_KIND_BYTES: usize = 8 << 20;
+/// Cache budget of a namespace for a kind of which a network has a few objects.
+const NETWORK_KIND_BYTES: usize = 2 << 20;
 
 /// One cache of each kind.
 #[derive(Default)]
@@ -122,17 +126,30 @@ fn prune_metadata<K: kube::Resource<DynamicType = ()>>(object: &mut K) {
     }
 }
 
-/// Only per-node objects are packed, because network-wide objects are read by every node.
-fn is_of_a_node(metadata: &ObjectMeta) -> bool {
-    pod::label(metadata, labels::NODE).is_some()
+/// The metadata by which a cache tracks an object and routes its changes.
+fn outline_of(metadata: &ObjectMeta) -> ObjectMeta {
+    let kept = [labels::NETWORK, labels::NODE, labels::POOL].into_iter();
+    ObjectMeta {
+        name: metadata.name.clone(),
+        namespace: metadata.namespace.clone(),
+        uid: metadata.uid.clone(),
+        resource_version: metadata.resource_version.clone(),
+        deletion_timestamp: metadata.deletion_timestamp.clone(),
+        labels: Some(kept.filter_map(|key| Some((key.to_owned(), pod::label(metadata, key)?.to_owned()))).collect()),
+        ..ObjectMeta::default()
+    }
 }
 
 macro_rules! cached_by_label {
-    ($kind:ty) => {
+    ($kind:ty, $budget:expr) => {
+        cached_by_label!($kind, $budget, |_| true);
+    };
+    ($kind:ty, $budget:expr, $is_packed:expr) => {
         impl Cached for $kind {
             type Summary = ();
 
             const SELECTOR: &'static str = OF_A_NETWORK;
+            const NAMESPACE_BYTES: Option<usize> = Some($budget);
 
             fn summary(&self) {}
 
@@ -141,7 +158,12 @@ macro_rules! cached_by_label {
             }
 
             fn is_packed(&self) -> bool {
-                is_of_a_node(&self.metadata)
+                let is_packed: fn(&ObjectMeta) -> bool = $is_packed;
+                is_packed(&self.metadata)
+            }
+
+            fn outline(&self) -> Self {
+                Self { metadata: outline_of(&self.metadata), ..Self::default() }
             }
 
             fn prune(&mut self) {
@@ -151,13 +173,14 @@ macro_rules! cached_by_label {
     };
 }
 
-cached_by_label!(PersistentVolumeClaim);
-cached_by_label!(ConfigMap);
-cached_by_label!(Service);
-cached_by_label!(NetworkPolicy);
-cached_by_label!(PodDisruptionBudget);
-cached_by_label!(Deployment);
-cached_by_label!(HorizontalPodAutoscaler);
+cached_by_label!(PersistentVolumeClaim, NODE_KIND_BYTES);
+// The genesis and the certificates are not packed, because every node reads them.
+cached_by_label!(ConfigMap, NODE_KIND_BYTES, |metadata| pod::label(metadata, labels::NODE).is_some());
+cached_by_label!(Service, NETWORK_KIND_BYTES);
+cached_by_label!(NetworkPolicy, NETWORK_KIND_BYTES);
+cached_by_label!(PodDisruptionBudget, NETWORK_KIND_BYTES);
+cached_by_label!(Deployment, NETWORK_KIND_BYTES);
+cached_by_label!(HorizontalPodAutoscaler, NETWORK_KIND_BYTES);
 
 impl Cached for Network {
     type Summary = ();
@@ -203,6 +226,7 @@ impl Cached for Pod {
     type Summary = PodSummary;
 
     const SELECTOR: &'static str = OF_A_NETWORK;
+    const NAMESPACE_BYTES: Option<usize> = Some(NODE_KIND_BYTES);
 
     fn summary(&self) -> PodSummary {
         PodSummary::of(self)
@@ -213,7 +237,11 @@ impl Cached for Pod {
     }
 
     fn is_packed(&self) -> bool {
-        is_of_a_node(&self.metadata)
+        true
+    }
+
+    fn outline(&self) -> Self {
+        Self { metadata: outline_of(&self.metadata), ..Self::default() }
     }
 
     fn prune(&mut self) {
@@ -289,6 +317,52 @@ mod tests {
         // An empty map must stay distinct from a missing one.
         assert_round_trip(ConfigMap { data: Some(BTreeMap::new()), ..config.clone() });
         assert_round_trip(config);
+    }
+
+    /// Fills one namespace with large objects of a kind, and checks that the cache stays within the budget.
+    fn assert_limited<K: CachedKind + Default>() {
+        let object = |namespace: &str, number: usize| {
+            let mut object = K::default();
+            *object.meta_mut() = ObjectMeta {
+                name: Some(format!("object-{number}")),
+                namespace: Some(namespace.to_owned()),
+                resource_version: Some("7".to_owned()),
+                labels: Some(labels::of_network("demo")),
+                annotations: Some([("example.com/filler".to_owned(), "x".repeat(250_000))].into()),
+                ..ObjectMeta::default()
+            };
+            object
+        };
+        let (cache, budget) = (Cache::default(), K::NAMESPACE_BYTES.unwrap());
+        let fitting = budget / 251_000;
+        for number in 0..fitting + 3 {
+            cache.put(object("tenant", number));
+        }
+        let kept = serde_json::to_vec(&cache.of_network("tenant", "demo").iter().map(Arc::as_ref).collect::<Vec<_>>());
+        assert!(kept.unwrap().len() <= budget, "{}", K::kind(&()));
+        assert_eq!((cache.len(), cache.behind("tenant").len()), (fitting + 3, 3));
+        assert!(matches!(cache.lookup(&key_of(&object("tenant", fitting))), Lookup::Behind));
+
+        let is_cached = |object: K| {
+            let key = key_of(&object);
+            cache.put(object);
+            matches!(cache.lookup(&key), Lookup::Known(_))
+        };
+        assert!(is_cached(object("other", 0)), "another namespace has its own budget");
+        cache.remove(&object("tenant", 0));
+        assert!(is_cached(object("tenant", 0)), "a deletion frees its bytes");
+    }
+
+    #[test]
+    fn a_namespace_cannot_make_a_cache_exceed_its_budget() {
+        assert_limited::<Pod>();
+        assert_limited::<PersistentVolumeClaim>();
+        assert_limited::<ConfigMap>();
+        assert_limited::<Service>();
+        assert_limited::<NetworkPolicy>();
+        assert_limited::<PodDisruptionBudget>();
+        assert_limited::<Deployment>();
+        assert_limited::<HorizontalPodAutoscaler>();
     }
 
     #[test]

@@ -73,12 +73,13 @@ pub struct Context {
     states: Mutex<BTreeMap<String, ObjectState>>,
 }
 
-/// Per-object state kept between reconciles. Losing it costs at most an extra write or a shorter backoff.
+/// Per-object state kept between reconciles. Losing it costs at most an extra write, a shorter backoff or a handover.
 #[derive(Default)]
 struct ObjectState {
     failures: u32,
     reported_at: Option<Instant>,
     has_more_to_report: bool,
+    has_managed: bool,
     sole_authority: Option<Box<SoleAuthority>>,
 }
 
@@ -132,11 +133,20 @@ impl Context {
         Self { client, settings, recorder, probes, metrics, caches, shared_reads, next_counters_at, busy_at, states }
     }
 
-    /// Whether this operator manages the network. True also if the network is unclaimed or missing. Two operators
-    /// managing one network would keep replacing each other's certificates.
+    /// Whether this operator has claimed the network. True also if the network is missing. Two operators managing one
+    /// network would keep replacing each other's certificates.
     pub fn manages(&self, network: Option<&Network>) -> bool {
-        let recorded = network.and_then(|network| network.status.as_ref()?.operator.as_ref());
-        recorded.is_none_or(|recorded| *recorded == self.settings.operator_namespace)
+        network.is_none_or(|network| network.operator() == Some(&self.settings.operator_namespace))
+    }
+
+    /// Records that this process manages the network with this UID.
+    pub(super) fn set_managed(&self, uid: &str) {
+        self.state(uid, |state| state.has_managed = true);
+    }
+
+    /// True if this process has ever managed the network with this UID.
+    pub(super) fn has_managed(&self, uid: &str) -> bool {
+        self.state(uid, |state| state.has_managed)
     }
 
     fn state<T>(&self, uid: &str, access: impl FnOnce(&mut ObjectState) -> T) -> T {

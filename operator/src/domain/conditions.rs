@@ -6,12 +6,15 @@ use k8s_openapi::{
 };
 
 use crate::{
-    api::condition,
+    api::{BizraNode, condition},
     runtime::{NewEvent, Severity, WriteError, shorten},
 };
 
 /// Maximum length of a condition message, in bytes.
 const MESSAGE_MAX_BYTES: usize = 2048;
+
+/// Reason of a node whose outdated pod is kept because the API server rejects its replacement.
+const POD_REJECTED: &str = "PodRejected";
 
 /// A condition's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -122,7 +125,21 @@ impl<'a> Conditions<'a> {
 
 /// The reason for a write that the API server rejected. Retrying does not help; manual action is required.
 pub fn refused(error: &WriteError) -> Reason {
-    Reason::new("WriteRefused", format!("{error}; change the spec, or the rule that rejects it"))
+    let code = if matches!(error, WriteError::Replacement(_)) { POD_REJECTED } else { "WriteRefused" };
+    Reason::new(code, format!("{error}; change the spec, or the rule that rejects it"))
+}
+
+/// The reason of the first of these nodes that keeps an outdated pod because its replacement is rejected.
+pub fn rejected_pod<'a>(nodes: impl IntoIterator<Item = &'a BizraNode>) -> Option<Reason> {
+    let mut stalls = nodes.into_iter().filter_map(|node| reported_by(node, condition::STALLED));
+    stalls.find(|reason| reason.code == POD_REJECTED)
+}
+
+/// The reason of a node's condition, with the node's name in the message, if it is true for the node's current spec.
+pub fn reported_by(node: &BizraNode, type_: &str) -> Option<Reason> {
+    let status = node.status.as_ref().filter(|status| Some(status.observed_generation) == node.metadata.generation)?;
+    let found = find(&status.conditions, type_).filter(|found| found.status == "True")?;
+    Some(Reason::new(&found.reason, format!("{}: {}", node.metadata.name.as_deref()?, found.message)))
 }
 
 /// The reconciliation progress of an object of any kind.
@@ -154,8 +171,9 @@ pub fn is_true(conditions: &[Condition], type_: &str) -> bool {
 }
 
 /// Conditions that exist only in an abnormal state, each with the reason of the event for its removal.
-const ABNORMAL: [(&str, &str); 7] = [
+const ABNORMAL: [(&str, &str); 8] = [
     (condition::DEGRADED, "Recovered"),
+    (condition::SETTINGS_IGNORED, "SettingsApplied"),
     (condition::PAUSED, "Resumed"),
     (condition::FENCED, "FenceLifted"),
     (condition::HIBERNATED, "Woken"),
@@ -193,8 +211,13 @@ pub fn condition_events(old: &[Condition], new: &[Condition]) -> Vec<NewEvent> {
     let abnormal =
         ABNORMAL.into_iter().filter(|(type_, _)| changed(type_)).map(|(type_, code)| match find(new, type_) {
             Some(now) => {
-                let is_fault =
-                    matches!(type_, condition::DEGRADED | condition::POWER_CONCENTRATED | condition::JAILED_VALIDATOR);
+                let is_fault = matches!(
+                    type_,
+                    condition::DEGRADED
+                        | condition::SETTINGS_IGNORED
+                        | condition::POWER_CONCENTRATED
+                        | condition::JAILED_VALIDATOR
+                );
                 let severity = if is_fault { Severity::Warning } else { Severity::Normal };
                 NewEvent { severity, reason: now.reason.clone(), note: now.message.clone() }
             }

@@ -4,6 +4,7 @@
 pub mod conditions;
 pub mod history;
 pub mod hosts;
+pub mod ignored;
 pub mod key_report;
 pub mod ownership;
 pub mod quorum;

@@ -31,6 +31,7 @@ use super::{
 use crate::{
     api::{BizraNode, Network},
     operator::LEASE,
+    runtime::is_held_for,
 };
 
 /// Interval between the two samples of a node. It is long enough for the node to count one second of a stalled chain.
@@ -120,19 +121,26 @@ async fn network_status(client: &Client, network: &Network, nodes: &[BizraNode])
 
 /// Determines whether an operator currently manages the network.
 pub(super) async fn operator(client: &Client, network: &Network) -> Operator {
-    let Some(namespace) = network.status.as_ref().and_then(|status| status.operator.as_deref()) else {
+    let Some(namespace) = network.operator() else {
         return Operator::Absent("no operator has reconciled the network yet".to_owned());
     };
     let leases: Api<Lease> = Api::namespaced(client.clone(), namespace);
     let lease = match leases.get_opt(LEASE).await {
-        Ok(lease) => lease.and_then(|lease| lease.spec),
+        Ok(lease) => lease,
         Err(error) => {
             return Operator::Unknown(describe_error(&error, &format!("read leases in namespace {namespace}")));
         }
     };
     // A single replica may run without leader election.
     let Some(lease) = lease else { return Operator::Unknown(format!("there is no lease in namespace {namespace}")) };
-    lease_state(&lease, namespace, Timestamp::now())
+    let own = network.namespace().unwrap_or_default();
+    let is_held = is_held_for(&lease, &own);
+    match lease_state(&lease.spec.unwrap_or_default(), namespace, Timestamp::now()) {
+        Operator::Leading if !is_held => {
+            Operator::Absent(format!("no leading replica in namespace {namespace} watches namespace {own}"))
+        }
+        state => state,
+    }
 }
 
 fn lease_state(lease: &LeaseSpec, namespace: &str, now: Timestamp) -> Operator {

@@ -28,7 +28,7 @@ use crate::{
         conditions::{find, is_true},
         history, hosts,
     },
-    resources::{labels, pod},
+    resources::{labels, network_policy, pod},
     runtime::unknown_fields,
 };
 
@@ -176,6 +176,13 @@ fn spec_findings(observed: &Observed) -> Vec<String> {
         find(&status.conditions, condition::POWER_CONCENTRATED).filter(|found| found.status == "True")
     {
         found.push(condition.message.clone());
+    }
+    found.extend(find(&status.conditions, condition::SETTINGS_IGNORED).map(|ignored| ignored.message.clone()));
+    if network_policy::has_open_egress(&observed.network) {
+        found.push(
+            "spec.tracesEndpoint is an external host name, so the nodes may connect to its port at every address; list the collector's addresses in spec.networkPolicy.traces"
+                .to_owned(),
+        );
     }
     for node in &observed.nodes {
         let name = node.name_any();

@@ -65,7 +65,13 @@ fn only_an_archive_counts_as_keeping_the_history() {
 #[test]
 fn each_misconfiguration_is_found_alone_and_a_healthy_network_has_none() {
     assert_eq!(examine(&healthy()), Findings { network: "default/demo".to_owned(), ..Findings::default() });
-    let cases: [(&str, Inject); 17] = [
+    let cases: [(&str, Inject); 19] = [
+        ("spec.networkPolicy.traces", |observed| {
+            observed.network.spec.traces_endpoint = Some("https://traces.example.com:443".to_owned());
+        }),
+        ("has no effect", |observed| {
+            observed.network.status.as_mut().unwrap().conditions = conditions(&[("SettingsIgnored", "has no effect")]);
+        }),
         ("any account that reserves a stake", |observed| {
             observed.network.status.as_mut().unwrap().admission = Some(Admission::Stake);
         }),

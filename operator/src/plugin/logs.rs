@@ -1,4 +1,4 @@
-//! Merges the logs of all nodes of a network.
+//! Shows the log of a node, or merges the logs of all nodes of a network.
 
 use futures::{
     AsyncBufReadExt as _, StreamExt as _, TryStreamExt as _,
@@ -12,7 +12,11 @@ use kube::{
 };
 use serde_json::{Map, Value};
 
-use super::{QueryError, order::CommandError};
+use super::{
+    QueryError,
+    arguments::{Kind, Reference},
+    order::CommandError,
+};
 use crate::resources::labels;
 
 /// Container of a node's pod that runs the node.
@@ -23,10 +27,14 @@ const CONTAINER: &str = "node";
 pub struct Selection {
     /// Only lines newer than this.
     pub since_seconds: Option<i64>,
+    /// Only lines after this time.
+    pub since_time: Option<Timestamp>,
     /// Only the last lines of each node.
     pub tail_lines: Option<i64>,
     /// Whether to stream new lines.
     pub follow: bool,
+    /// Whether to read the log of the previous container instead.
+    pub previous: bool,
 }
 
 /// A log line of a node.
@@ -40,25 +48,32 @@ pub struct Line {
     pub text: String,
 }
 
-/// Passes the log lines of a network's nodes to `take`, sorted by time or, when following, in order of arrival. Stops
-/// when `take` returns `false`.
+/// Passes the log lines of a network's nodes, or of one node, to `take`, sorted by time or, when following, in order of
+/// arrival. Stops when `take` returns `false`.
 pub async fn logs(
     client: &Client,
-    (namespace, network): (&str, &str),
+    (namespace, target): (&str, &Reference),
     selection: Selection,
     mut take: impl FnMut(&Line) -> bool,
 ) -> Result<(), CommandError> {
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
-    let of_network = ListParams::default().labels(&format!("{}={network}", labels::NETWORK));
-    let names: Vec<String> = pods.list(&of_network).await?.iter().map(ResourceExt::name_any).collect();
-    if names.is_empty() {
-        return Err(QueryError::None(format!("{network} with pods in namespace {namespace}")).into());
+    let (name, mut names) = (&target.name, Vec::new());
+    for (kind, label) in [(Kind::Network, labels::NETWORK), (Kind::Node, labels::NODE)] {
+        if names.is_empty() && target.may_be(kind) {
+            let selected = pods.list(&ListParams::default().labels(&format!("{label}={name}"))).await?;
+            names.extend(selected.iter().map(ResourceExt::name_any));
+        }
     }
-    let Selection { since_seconds, tail_lines, follow } = selection;
+    if names.is_empty() {
+        return Err(QueryError::None(format!("or node named {name} with pods in namespace {namespace}")).into());
+    }
+    let Selection { since_seconds, since_time, tail_lines, follow, previous } = selection;
     let wanted = LogParams {
         container: Some(CONTAINER.to_owned()),
         timestamps: true,
         since_seconds,
+        since_time,
+        previous,
         tail_lines,
         follow,
         ..LogParams::default()
@@ -66,7 +81,7 @@ pub async fn logs(
     let opened = names.into_iter().map(async |name| {
         let stream = match pods.log_stream(&name, &wanted).await {
             Ok(stream) => stream,
-            // Its container has not started yet.
+            // Its container has not started yet, or has no previous one.
             Err(kube::Error::Api(status)) if status.code == 400 => return Ok(None),
             Err(error) => return Err(error),
         };

@@ -1,8 +1,10 @@
 //! The `kubectl bizra` commands, which diagnose a network and operate it without halting the chain. They rely on what
 //! the nodes report, and use the operator's status only if the nodes cannot be queried.
 
+pub mod arguments;
 mod ask;
 pub mod complete;
+pub mod connection;
 pub mod doctor;
 mod figures;
 mod folder;

@@ -11,11 +11,15 @@ use serde_json::{Value, json};
 
 use super::{
     NetworkHealth, Operator, QueryError, Verdict,
+    arguments::{Kind, Reference},
     ask::{list, message, network_health, operator, sample},
     folder::OutputDirError,
     wait::until,
 };
-use crate::api::{Activity, BizraNode, Network, Reconciliation};
+use crate::{
+    api::{Activity, BizraNode, Network, Reconciliation},
+    domain::conditions::rejected_pod,
+};
 
 /// Why an operation failed.
 #[derive(Debug, thiserror::Error)]
@@ -123,15 +127,16 @@ async fn sign(
 /// to `on_step`.
 pub async fn restart(
     client: &Client,
-    (namespace, name): (&str, &str),
+    (namespace, target): (&str, &Reference),
     timeout: Duration,
     mut on_step: impl FnMut(String),
 ) -> Result<(), CommandError> {
+    let name = target.name.as_str();
     let mut nodes: Vec<BizraNode> = list(client, Some(namespace)).await?;
-    if nodes.iter().any(|node| node.name_any() == name) {
+    if target.may_be(Kind::Node) && nodes.iter().any(|node| node.name_any() == name) {
         nodes.retain(|node| node.name_any() == name);
     } else {
-        nodes.retain(|node| node.spec.network_ref.name == name);
+        nodes.retain(|node| target.may_be(Kind::Network) && node.spec.network_ref.name == name);
     }
     let Some(first) = nodes.first() else {
         return Err(QueryError::None(format!("or node named {name} in namespace {namespace}")).into());
@@ -151,6 +156,9 @@ fn check_pods_are_recreated(network: &Network, nodes: &[BizraNode], operator: &O
     }
     if network.spec.activity == Activity::Hibernated {
         return Err("the network is hibernated: there is nothing to restart".to_owned());
+    }
+    if let Some(rejected) = rejected_pod(nodes) {
+        return Err(rejected.message);
     }
     let paused = |reconciliation| reconciliation == Reconciliation::Paused;
     match nodes.iter().find(|node| paused(node.spec.reconciliation)) {
@@ -262,6 +270,11 @@ mod tests {
         };
         assert_eq!(check(&network, &node, Operator::Leading), Ok(()));
         assert!(check(&network, &node, Operator::Absent("it is gone".to_owned())).is_err());
+        let mut outdated = node.clone();
+        let stalled = json!({"type": "Stalled", "status": "True", "reason": "PodRejected", "message": "no such class", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let status = json!({"observedGeneration": node.metadata.generation, "conditions": [stalled]});
+        outdated.status = Some(serde_json::from_value(status).unwrap());
+        assert_eq!(check(&network, &outdated, Operator::Leading).unwrap_err(), "demo-v1: no such class");
         node.spec.reconciliation = Reconciliation::Paused;
         assert!(check(&network, &node, Operator::Leading).unwrap_err().contains("demo-v1"));
         node.spec.reconciliation = Reconciliation::Active;

@@ -11,7 +11,9 @@ use kube::{
 use serde_json::{Value, json};
 
 use super::{
-    QueryError, ask,
+    QueryError,
+    arguments::Reference,
+    ask,
     ask::{describe_error, fetch_metrics},
     doctor::doctor,
     folder::{OutputDir, OutputDirError},
@@ -86,7 +88,8 @@ pub async fn report(
     }
     if with_logs {
         let (mut text, selection) = (String::new(), Selection { tail_lines: Some(LOG_LINES), ..Selection::default() });
-        let taken = logs(client, (namespace, network), selection, |line| {
+        let target = Reference::network(network);
+        let taken = logs(client, (namespace, &target), selection, |line| {
             text += &(line.json() + "\n");
             true
         });

@@ -8,21 +8,21 @@ use std::{
 use kube::{Api, Client};
 
 use super::{ask::network_health, order::CommandError};
-use crate::{
-    api::{Network, condition},
-    domain::conditions::find,
-};
+use crate::api::{Network, condition};
 
 /// Interval between two checks.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The state to wait for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Goal {
-    /// The network is `Ready`.
-    Ready,
-    /// Every node matches the spec.
-    Current,
+    /// A condition has this status for the current spec. As with kubectl, case is ignored.
+    Condition {
+        /// Type of the condition.
+        type_: String,
+        /// Its status.
+        status: String,
+    },
     /// A new block.
     Progress,
     /// A block of this height.
@@ -33,15 +33,19 @@ impl FromStr for Goal {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let height = || text.strip_prefix("height=")?.parse().ok().map(Self::Height);
-        match text {
-            "ready" => Ok(Self::Ready),
-            "current" => Ok(Self::Current),
-            "progress" => Ok(Self::Progress),
-            _ => {
-                height().ok_or_else(|| "expected ready, current, progress or height=N, such as height=1200".to_owned())
-            }
-        }
+        let having =
+            |(type_, status): (&str, &str)| Self::Condition { type_: type_.to_owned(), status: status.to_owned() };
+        let goal = match text.split_once('=').unwrap_or((text, "")) {
+            ("ready", "") => Some(having((condition::READY, "True"))),
+            ("current", "") => Some(having((condition::UP_TO_DATE, "True"))),
+            ("progress", "") => Some(Self::Progress),
+            ("height", height) => height.parse().ok().map(Self::Height),
+            ("condition", rest) if !rest.is_empty() => Some(having(rest.split_once('=').unwrap_or((rest, "True")))),
+            _ => None,
+        };
+        goal.ok_or_else(|| {
+            "expected ready, current, progress, height=N or condition=TYPE, such as height=1200".to_owned()
+        })
     }
 }
 
@@ -72,9 +76,8 @@ pub async fn wait(
     let mut first = None;
     let timeout_message = |missing: &str| format!("timed out after {} s: {missing}", timeout.as_secs());
     until((Instant::now(), timeout), timeout_message, async || {
-        Ok(match goal {
-            Goal::Ready => unmet(&networks.get(name).await?, condition::READY),
-            Goal::Current => unmet(&networks.get(name).await?, condition::UP_TO_DATE),
+        Ok(match &goal {
+            Goal::Condition { type_, status } => unmet(&networks.get(name).await?, type_, status),
             Goal::Progress | Goal::Height(_) => {
                 let health = network_health(client, (namespace, name)).await?;
                 let height = health.height.unwrap_or(0);
@@ -89,14 +92,14 @@ pub async fn wait(
     .await
 }
 
-/// Explains why the condition is not true for the current spec.
-fn unmet(network: &Network, type_: &str) -> Option<String> {
+/// Explains why the condition does not have the wanted status for the current spec.
+fn unmet(network: &Network, type_: &str, wanted: &str) -> Option<String> {
     let status = network.status.clone().unwrap_or_default();
     if Some(status.observed_generation) != network.metadata.generation {
         return Some("the operator has not reconciled the current spec yet".to_owned());
     }
-    match find(&status.conditions, type_) {
-        Some(found) if found.status == "True" => None,
+    match status.conditions.iter().find(|condition| condition.type_.eq_ignore_ascii_case(type_)) {
+        Some(found) if found.status.eq_ignore_ascii_case(wanted) => None,
         Some(found) => Some(format!("{type_} is {}: {}: {}", found.status, found.reason, found.message)),
         None => Some(format!("the operator has not set the {type_} condition yet")),
     }
@@ -111,10 +114,13 @@ mod tests {
     use crate::controllers::fixtures;
 
     #[test]
-    fn goals_are_words_or_a_height() {
+    fn goals_are_words_a_condition_or_a_height() {
         assert_eq!("height=12".parse(), Ok(Goal::Height(12)));
         assert_eq!("progress".parse(), Ok(Goal::Progress));
-        for wrong in ["height=", "height=-1", "Ready", ""] {
+        assert_eq!("condition=Ready".parse::<Goal>(), "ready".parse());
+        let stalled = Goal::Condition { type_: "Stalled".to_owned(), status: "false".to_owned() };
+        assert_eq!("condition=Stalled=false".parse(), Ok(stalled));
+        for wrong in ["condition=", "height=", "height=-1", "Ready", ""] {
             assert!(wrong.parse::<Goal>().unwrap_err().contains("height=N"), "{wrong}");
         }
     }
@@ -124,9 +130,9 @@ mod tests {
         let mut network = fixtures::network("demo-1");
         let ready = json!({"type": "Ready", "status": "True", "reason": "AllWell", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
         network.status = Some(serde_json::from_value(json!({"observedGeneration": 1, "conditions": [ready]})).unwrap());
-        assert_eq!(unmet(&network, condition::READY), None);
-        assert!(unmet(&network, condition::UP_TO_DATE).unwrap().contains("UpToDate"));
+        assert_eq!(unmet(&network, condition::READY, "True"), None);
+        assert!(unmet(&network, condition::UP_TO_DATE, "True").unwrap().contains("UpToDate"));
         network.metadata.generation = Some(2);
-        assert!(unmet(&network, condition::READY).unwrap().contains("current spec"));
+        assert!(unmet(&network, condition::READY, "True").unwrap().contains("current spec"));
     }
 }

@@ -42,7 +42,8 @@ pub fn claim(
     }
 }
 
-fn access_mode(storage: &StorageSpec) -> &'static str {
+/// The access mode of a new PVC.
+pub fn access_mode(storage: &StorageSpec) -> &'static str {
     match storage.access_mode {
         None | Some(AccessMode::ReadWriteOncePod) => "ReadWriteOncePod",
         Some(AccessMode::ReadWriteOnce) => "ReadWriteOnce",

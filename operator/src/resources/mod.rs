@@ -17,6 +17,7 @@ pub mod quantity;
 pub mod revision;
 pub mod service;
 pub mod survey;
+pub mod workload;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Resource, api::ObjectMeta};

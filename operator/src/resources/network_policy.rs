@@ -20,7 +20,7 @@ use super::{
     labels, names,
     service::{self, ServiceTarget},
 };
-use crate::api::{Network, ServiceBackends, ServiceType};
+use crate::api::{Network, NetworkPolicyMode, ServiceBackends, ServiceType};
 
 /// Label that the API server gives every namespace.
 const NAMESPACE_NAME: &str = "kubernetes.io/metadata.name";
@@ -30,6 +30,10 @@ const CLIENT_PORTS: [u16; 2] = [bizra_proto::port::GRPC, bizra_proto::port::HTTP
 const DNS: [u16; 2] = [53, 5353];
 /// The name label that the Prometheus charts give their pods.
 const PROMETHEUS: &str = "prometheus";
+/// The namespace in which Prometheus is usually installed.
+const MONITORING_NAMESPACE: &str = "monitoring";
+/// Label with which an administrator marks another namespace whose Prometheus may scrape the nodes.
+const MONITORING_LABEL: &str = "bizra.io/monitoring";
 
 /// Builds the policy. The admin port is for the operator in its own namespace only.
 pub fn network_policy(
@@ -49,10 +53,7 @@ pub fn network_policy(
     }
     ingress.extend(monitoring(network));
     let mut egress = vec![to(Some(nodes()), &[bizra_proto::port::PEER]), resolvers()];
-    // The collector may be anywhere, in the cluster or not.
-    let collector =
-        network.spec.traces_endpoint.as_deref().and_then(|address| address.rsplit(':').next()?.parse().ok());
-    egress.extend(collector.map(|port| to(None, &[port])));
+    egress.extend(traces(network));
     let spec = NetworkPolicySpec {
         pod_selector: Some(selector(labels::selector(name))),
         policy_types: Some(vec!["Ingress".to_owned(), "Egress".to_owned()]),
@@ -101,8 +102,46 @@ pub(super) fn clients(network: &Network) -> Option<NetworkPolicyIngressRule> {
 
 /// Admits metrics scrapers. Returns `None` if no scraper is allowed.
 pub(super) fn monitoring(network: &Network) -> Option<NetworkPolicyIngressRule> {
-    let peers = network.spec.network_policy.monitoring.as_deref().map_or_else(|| vec![prometheus()], valid_peers);
+    let peers = network.spec.network_policy.monitoring.as_deref().map_or_else(prometheus, valid_peers);
     rule_unless_empty(Some(peers), &[bizra_proto::port::MONITORING])
+}
+
+/// Lets the nodes reach the trace collector. Returns `None` if there is none or no peer is allowed.
+fn traces(network: &Network) -> Option<NetworkPolicyEgressRule> {
+    let port = network.spec.traces_endpoint.as_deref()?.rsplit(':').next()?.parse().ok()?;
+    let peers = collector(network);
+    (peers != Some(Vec::new())).then(|| to(peers, &[port]))
+}
+
+/// True if the nodes may connect to every address on the port of the trace collector.
+pub fn has_open_egress(network: &Network) -> bool {
+    let is_isolated = network.spec.network_policy.mode == NetworkPolicyMode::DefaultDeny;
+    is_isolated && traces(network).is_some_and(|rule| rule.to.is_none())
+}
+
+/// The peers among which the trace collector is. `None` if it can be at any address, because a policy cannot select a
+/// host name.
+fn collector(network: &Network) -> Option<Vec<NetworkPolicyPeer>> {
+    if let Some(peers) = &network.spec.network_policy.traces {
+        return Some(valid_peers(peers));
+    }
+    let (scheme, address) = network.spec.traces_endpoint.as_deref()?.split_once("://")?;
+    let host = address.rsplit_once(':')?.0.to_ascii_lowercase();
+    if let Ok(address) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
+        let cidr = format!("{address}/{}", if address.is_ipv4() { 32 } else { 128 });
+        let block =
+            NetworkPolicyPeer { ip_block: Some(IPBlock { cidr, except: None }), ..NetworkPolicyPeer::default() };
+        // The address may be that of a Service, which is translated to a pod's before the policy applies.
+        return Some(vec![block, namespaces(BTreeMap::new())]);
+    }
+    let namespace = match host.split('.').collect::<Vec<_>>()[..] {
+        [_] => return Some(vec![pods(BTreeMap::new())]),
+        [_, namespace, "svc", ..] | [_, _, namespace, "svc", ..] => namespace,
+        // With TLS, two labels are more likely a public domain than a Service and its namespace.
+        [_, namespace] if scheme == "http" => namespace,
+        _ => return None,
+    };
+    Some(valid_peers(&[namespaces(one(NAMESPACE_NAME, namespace))]))
 }
 
 /// Allows DNS to any destination, because some clusters run their resolver on a host address instead of in pods.
@@ -144,8 +183,16 @@ fn operator(namespace: &str) -> NetworkPolicyPeer {
     }
 }
 
-fn prometheus() -> NetworkPolicyPeer {
-    NetworkPolicyPeer { namespace_selector: Some(LabelSelector::default()), ..pods(one(labels::NAME, PROMETHEUS)) }
+/// All pods of the namespaces that have these labels.
+fn namespaces(match_labels: BTreeMap<String, String>) -> NetworkPolicyPeer {
+    NetworkPolicyPeer { namespace_selector: Some(selector(match_labels)), ..NetworkPolicyPeer::default() }
+}
+
+/// Any tenant can label a pod as Prometheus, so the namespace decides.
+fn prometheus() -> Vec<NetworkPolicyPeer> {
+    let local = || pods(one(labels::NAME, PROMETHEUS));
+    let within = |key, value| NetworkPolicyPeer { namespace_selector: Some(selector(one(key, value))), ..local() };
+    vec![local(), within(NAMESPACE_NAME, MONITORING_NAMESPACE), within(MONITORING_LABEL, "true")]
 }
 
 fn port(protocol: &str, number: u16) -> NetworkPolicyPort {
@@ -181,7 +228,7 @@ fn valid_peers(peers: &[NetworkPolicyPeer]) -> Vec<NetworkPolicyPeer> {
 /// Describes the first peer that the API server would reject.
 pub fn invalid_peer(network: &Network) -> Option<String> {
     let spec = &network.spec.network_policy;
-    let lists = [("clients", &spec.clients), ("monitoring", &spec.monitoring)];
+    let lists = [("clients", &spec.clients), ("monitoring", &spec.monitoring), ("traces", &spec.traces)];
     lists.into_iter().find_map(|(field, peers)| {
         let (index, why) =
             peers.iter().flatten().enumerate().find_map(|(index, peer)| Some((index, check(peer).err()?)))?;

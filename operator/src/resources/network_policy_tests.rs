@@ -38,11 +38,32 @@ fn rule(spec: &Value, port: u16) -> Value {
 }
 
 #[test]
-fn nodes_reach_the_collector_of_their_traces() {
-    let spec = network(&json!({"tracesEndpoint": "http://collector.tracing:4317"}));
-    let policy = network_policy(&spec, "demo", "default", "bizra-system", ServiceTarget::Nodes);
-    let egress = policy.spec.unwrap().egress.unwrap();
-    assert_eq!(json!(egress[2]), json!({"ports": [{"protocol": "TCP", "port": 4317}]}));
+fn nodes_reach_only_the_collector_of_their_traces() {
+    let egress = |spec: &Value| {
+        let policy = network_policy(&network(spec), "demo", "default", "bizra-system", ServiceTarget::Nodes);
+        json!(policy.spec.unwrap().egress)[2].clone()
+    };
+    let tracing = json!([{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "tracing"}}}]);
+    let address = |cidr| json!([{"ipBlock": {"cidr": cidr}}, {"namespaceSelector": {}}]);
+    for (host, peers) in [
+        ("http://collector", json!([{"podSelector": {}}])),
+        ("http://collector.tracing", tracing.clone()),
+        ("https://collector.Tracing.svc", tracing.clone()),
+        ("https://one.collector.tracing.svc.cluster.local", tracing.clone()),
+        ("https://192.0.2.7", address("192.0.2.7/32")),
+        ("https://[2001:DB8::7]", address("2001:db8::7/128")),
+        ("https://example.com", Value::Null),
+        ("http://traces.example.com", Value::Null),
+    ] {
+        let spec = json!({"tracesEndpoint": format!("{host}:443")});
+        let rule = egress(&spec);
+        assert_eq!((&rule["to"], &rule["ports"]), (&peers, &json!([{"protocol": "TCP", "port": 443}])), "{host}");
+        assert_eq!(has_open_egress(&network(&spec)), peers.is_null(), "{host}");
+    }
+    let listed =
+        |peers| json!({"tracesEndpoint": "https://traces.example.com:443", "networkPolicy": {"traces": peers}});
+    assert_eq!(egress(&listed(tracing.clone()))["to"], tracing);
+    assert_eq!(egress(&listed(json!([{}]))), Value::Null, "an invalid peer must not open the port");
 }
 
 #[test]
@@ -50,6 +71,7 @@ fn the_default_policy_allows_only_the_expected_traffic() {
     let policy = network_policy(&network(&json!({})), "demo", "default", "bizra-system", ServiceTarget::Nodes);
     let nodes =
         json!({"podSelector": {"matchLabels": {"app.kubernetes.io/name": "bizra-node", "bizra.io/network": "demo"}}});
+    let prometheus = json!({"matchLabels": {"app.kubernetes.io/name": "prometheus"}});
     let tcp = |port: u16| json!({"protocol": "TCP", "port": port});
     let expected = json!({
         "podSelector": nodes["podSelector"],
@@ -65,7 +87,11 @@ fn the_default_policy_allows_only_the_expected_traffic() {
             },
             {"from": [{"podSelector": {}}], "ports": [tcp(7200), tcp(7300)]},
             {
-                "from": [{"namespaceSelector": {}, "podSelector": {"matchLabels": {"app.kubernetes.io/name": "prometheus"}}}],
+                "from": [
+                    {"podSelector": prometheus},
+                    {"podSelector": prometheus, "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}}},
+                    {"podSelector": prometheus, "namespaceSelector": {"matchLabels": {"bizra.io/monitoring": "true"}}},
+                ],
                 "ports": [tcp(7500)],
             },
         ],

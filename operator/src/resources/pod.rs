@@ -51,7 +51,10 @@ const NO_MESH_LABELS: [(&str, &str); 2] = [("sidecar.istio.io/inject", "false"),
 const NO_MESH_ANNOTATION: (&str, &str) = ("linkerd.io/inject", "disabled");
 
 /// Label that every host has, and its value where the image runs.
-const LINUX: (&str, &str) = ("kubernetes.io/os", "linux");
+pub(super) const LINUX: (&str, &str) = ("kubernetes.io/os", "linux");
+
+/// The taints of a failed host, which the pod of a node tolerates forever.
+pub const HOST_FAILURE_TAINTS: [&str; 2] = ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
 
 /// User and group of every process; owns the volume.
 const USER: i64 = 65532;
@@ -116,8 +119,7 @@ pub fn pod(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> Result<Pod, se
 
     // The following changes do not affect the revision, because running pods need not be recreated for them.
     add_restarts(&mut spec, inputs.restarts);
-    let selector = spec.node_selector.get_or_insert_default();
-    selector.entry(LINUX.0.to_owned()).or_insert_with(|| LINUX.1.to_owned());
+    select_linux(&mut spec);
     let mut all_labels = template.pod.labels.clone();
     for (label, value) in NO_MESH_LABELS {
         all_labels.entry(label.to_owned()).or_insert_with(|| value.to_owned());
@@ -266,8 +268,14 @@ fn pod_spec(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> PodSpec {
         affinity: Some(affinity(template.affinity.clone(), template.host_spread, network, inputs.component)),
         topology_spread_constraints: Some(vec![spread_over_zones(network, inputs.component)]),
         priority_class_name: template.priority_class_name.clone(),
+        service_account_name: template.service_account_name.clone(),
         ..PodSpec::default()
     }
+}
+
+/// Keeps a pod off hosts with another operating system.
+pub(super) fn select_linux(spec: &mut PodSpec) {
+    spec.node_selector.get_or_insert_default().entry(LINUX.0.to_owned()).or_insert_with(|| LINUX.1.to_owned());
 }
 
 /// Adds the reset container after the key container and before anything opens the database.
@@ -423,7 +431,7 @@ fn resources(wanted: Option<&ResourceRequirements>) -> ResourceRequirements {
 /// Kubernetes must not move a node automatically, because its volume may still be in use on a host that is only
 /// unreachable.
 fn tolerations(wanted: &[Toleration]) -> Vec<Toleration> {
-    let stay = ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"].map(|taint| Toleration {
+    let stay = HOST_FAILURE_TAINTS.map(|taint| Toleration {
         key: Some(taint.to_owned()),
         operator: Some("Exists".to_owned()),
         effect: Some("NoExecute".to_owned()),

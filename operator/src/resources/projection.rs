@@ -14,18 +14,19 @@ use k8s_openapi::{
     },
     apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta},
 };
+use kube::ResourceExt as _;
 
 use super::{
     Owner, genesis, labels, names, network_policy as rules,
     node::{complete_image, image_reference, pull_policy},
     platform::Platform,
-    pod::{
-        GENESIS_DIR, config_volume, container_security, modest_resources, mount, pod_security, port, probe,
-        pull_secrets, variable,
-    },
-    service,
+    pod::{GENESIS_DIR, config_volume, container_security, modest_resources, mount, port, probe, variable},
+    service, workload,
 };
-use crate::api::{Activity, ImageSpec, Network, ProjectionSink, ProjectionSpec};
+use crate::{
+    api::{Activity, ImageSpec, Network, ProjectionSink, ProjectionSpec},
+    runtime::named,
+};
 
 /// Value of [`labels::NAME`] on their pods.
 const NAME: &str = "bizra-projection";
@@ -66,6 +67,22 @@ pub fn parts(network: &Network, name: &str, namespace: &str, platform: Platform,
         services: [full_nodes(&owner)].into_iter().chain(history(&owner)).collect(),
         policies: policies(&owner),
         deployments: network.spec.projections.iter().map(|projection| deployment(&owner, projection, &image)).collect(),
+    }
+}
+
+/// Keeps the projections off an image that is still being tested: each keeps its current image, and a new one gets
+/// `proven`, if there is one.
+pub fn hold_back_image(desired: &mut [Deployment], live: &[Deployment], proven: Option<&ImageSpec>) {
+    for desired in desired {
+        let running = named(live, &desired.name_any()).and_then(|live| live.spec.template.spec.as_ref());
+        let held = match (running.and_then(|pod| pod.containers.first()), proven) {
+            (Some(running), _) => (running.image.clone(), running.image_pull_policy.clone()),
+            (None, Some(proven)) => (Some(image_reference(proven)), Some(pull_policy(proven))),
+            (None, None) => continue,
+        };
+        if let Some(container) = desired.spec.template.spec.as_mut().and_then(|pod| pod.containers.first_mut()) {
+            (container.image, container.image_pull_policy) = held;
+        }
     }
 }
 
@@ -143,15 +160,8 @@ fn policies(owner: &Owner<'_>) -> Vec<NetworkPolicy> {
 fn deployment(owner: &Owner<'_>, projection: &ProjectionSpec, image: &ImageSpec) -> Deployment {
     let mut selector = selector(owner.name);
     selector.insert(labels::COMPONENT.to_owned(), projection.name.clone());
-    let pod = PodSpec {
-        containers: vec![container(owner, projection, image)],
-        volumes: Some(volumes(owner, projection)),
-        automount_service_account_token: Some(false),
-        enable_service_links: Some(false),
-        image_pull_secrets: pull_secrets(&owner.network.spec.template),
-        security_context: Some(pod_security(owner.platform)),
-        ..PodSpec::default()
-    };
+    let pod = workload::pod(owner, &projection.workload, container(owner, projection, image));
+    let pod = PodSpec { volumes: Some(volumes(owner, projection)), ..pod };
     // A hibernated network has no nodes to read from.
     let replicas = i32::from(owner.network.spec.activity != Activity::Hibernated);
     Deployment {

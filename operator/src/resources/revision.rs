@@ -30,6 +30,7 @@ pub fn of_template(template: &NodeTemplate) -> Result<String, serde_json::Error>
         host_spread,
         log,
         priority_class_name,
+        service_account_name,
         pod: PodMetadataSpec { labels, annotations },
     } = template;
     let mut fields = json!({
@@ -45,6 +46,7 @@ pub fn of_template(template: &NodeTemplate) -> Result<String, serde_json::Error>
         "hostSpread": host_spread,
         "log": log,
         "priorityClassName": priority_class_name,
+        "serviceAccountName": service_account_name,
         "labels": labels,
         "annotations": annotations,
     });

@@ -12,6 +12,9 @@
 //!
 //! Irreversible actions (a genesis, a permit, an eviction, a deletion) are never decided from the cache; see
 //! `controllers::reading`.
+//!
+//! Any tenant can create objects with the watched labels, so each namespace has a [budget](Cached::NAMESPACE_BYTES).
+//! Beyond it, the cache keeps only the identity of an object, and readers query the API server.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -34,6 +37,8 @@ pub type ObjectKey = (String, String);
 const ABSENCE_TTL: Duration = Duration::from_secs(1);
 /// Maximum number of cached not-found responses.
 const ABSENCES_MAX: usize = 4096;
+/// Estimated memory that each field or entry of a deserialized object needs in addition to its text.
+const ENTRY_BYTES: usize = 96;
 
 /// A kind that can be cached.
 pub trait Cached:
@@ -52,6 +57,9 @@ pub trait Cached:
     /// Label selector of the watch; empty for all objects.
     const SELECTOR: &'static str;
 
+    /// Memory that the objects of one namespace may use. `None` if the kind is not limited.
+    const NAMESPACE_BYTES: Option<usize> = None;
+
     /// Summarizes this object.
     fn summary(&self) -> Self::Summary;
 
@@ -68,6 +76,12 @@ pub trait Cached:
     /// Drops the fields that no plan reads. Live reads are pruned too, so that no plan can come to depend on those
     /// fields.
     fn prune(&mut self);
+
+    /// A copy with only the identity of the object, which is stored when its namespace has exhausted its budget.
+    #[must_use]
+    fn outline(&self) -> Self {
+        self.clone()
+    }
 }
 
 /// The result of a cache lookup.
@@ -79,7 +93,7 @@ pub enum Lookup<K> {
     Gone,
     /// Not cached, but it may exist without the label.
     Absent,
-    /// This process has written a version that the cache has not seen yet.
+    /// This process has written a version that the cache has not seen yet, or the cache has only an outline.
     Behind,
 }
 
@@ -127,12 +141,23 @@ struct Inner<K: Cached> {
     /// Number of writes by this process so far, across all objects.
     writes: u64,
     absences: HashMap<ObjectKey, Instant>,
+    usage: HashMap<String, Usage>,
+}
+
+/// How much of its budget a namespace uses.
+#[derive(Default)]
+struct Usage {
+    bytes: usize,
+    /// Names of the objects that did not fit.
+    outlined: BTreeSet<String>,
 }
 
 /// An object in its stored form.
 struct Stored<K: Cached> {
     summary: K::Summary,
     body: Body<K>,
+    /// What the object counts against the budget of its namespace.
+    bytes: usize,
 }
 
 #[derive(Clone)]
@@ -146,6 +171,17 @@ impl<K: Cached> Body<K> {
         match object.is_packed().then(|| serde_json::to_vec(object.as_ref())) {
             Some(Ok(text)) => Self::Packed(text.into()),
             Some(Err(_)) | None => Self::Open(Arc::clone(object)),
+        }
+    }
+
+    /// Estimates the memory that the object uses.
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Packed(text) => text.len(),
+            Self::Open(object) => {
+                let text = serde_json::to_string(object.as_ref()).unwrap_or_default();
+                text.len() + ENTRY_BYTES * text.matches("\",").count()
+            }
         }
     }
 
@@ -192,6 +228,7 @@ impl<K: Cached> Default for Cache<K> {
             pending_writes: HashMap::new(),
             writes: 0,
             absences: HashMap::new(),
+            usage: HashMap::new(),
         };
         Self { inner: Mutex::new(inner), progress: Notify::new() }
     }
@@ -205,7 +242,8 @@ impl<K: Cached> Cache<K> {
     /// Looks an object up.
     pub fn lookup(&self, key: &ObjectKey) -> Lookup<K> {
         let inner = self.inner();
-        if inner.pending_writes.contains_key(key) && !planted::is(Bug::OwnWritesUnread) {
+        let is_outline = inner.usage.get(&key.0).is_some_and(|usage| usage.outlined.contains(&key.1));
+        if is_outline || (inner.pending_writes.contains_key(key) && !planted::is(Bug::OwnWritesUnread)) {
             return Lookup::Behind;
         }
         let stored = inner.objects.get(key).map(|stored| stored.body.clone());
@@ -264,7 +302,8 @@ impl<K: Cached> Cache<K> {
             .collect()
     }
 
-    /// The objects in a namespace that have pending writes, other than status updates.
+    /// The objects in a namespace that must be read individually: outlines, and objects with pending writes other than
+    /// status updates.
     pub fn behind(&self, namespace: &str) -> Vec<ObjectKey> {
         let inner = self.inner();
         let is_report =
@@ -273,7 +312,8 @@ impl<K: Cached> Cache<K> {
             .pending_writes
             .iter()
             .filter(|(key, pending)| key.0 == namespace && !is_report(&pending.pending_write));
-        behind.map(|(key, _)| key.clone()).collect()
+        let outlined = inner.usage.get(namespace).into_iter().flat_map(|usage| &usage.outlined);
+        behind.map(|(key, _)| key.clone()).chain(outlined.map(|name| (namespace.to_owned(), name.clone()))).collect()
     }
 
     /// Number of cached objects.
@@ -434,13 +474,46 @@ impl<K: Cached> Inner<K> {
             let network_key = (key.0.clone(), network.to_owned());
             self.by_network.entry(network_key).or_default().insert(key.1.clone());
         }
-        self.objects.insert(key, Stored { summary: object.summary(), body: Body::of(&object) });
+        self.store(key, &object);
         Some(Change { old, new: Some(object), is_own_report })
+    }
+
+    /// Stores the object, or only its outline if it does not fit into the budget of its namespace.
+    fn store(&mut self, key: ObjectKey, object: &Arc<K>) {
+        self.take(&key);
+        let mut stored = Stored { summary: object.summary(), body: Body::of(object), bytes: 0 };
+        if let Some(budget) = K::NAMESPACE_BYTES {
+            let (usage, bytes) = (self.usage.entry(key.0.clone()).or_default(), stored.body.bytes());
+            if usage.bytes + bytes <= budget {
+                (usage.bytes, stored.bytes) = (usage.bytes + bytes, bytes);
+            } else {
+                if usage.outlined.is_empty() {
+                    let (namespace, kind) = (&key.0, K::kind(&()));
+                    tracing::warn!(namespace, %kind, budget, "the namespace exceeds its cache budget; delete labeled objects that belong to no network");
+                }
+                usage.outlined.insert(key.1.clone());
+                stored.body = Body::Packed(serde_json::to_vec(&object.outline()).unwrap_or_default().into());
+            }
+        }
+        self.objects.insert(key, stored);
+    }
+
+    /// Removes a stored object and returns its bytes to the budget of its namespace.
+    fn take(&mut self, key: &ObjectKey) -> Option<Stored<K>> {
+        let stored = self.objects.remove(key)?;
+        if let Some(usage) = self.usage.get_mut(&key.0) {
+            usage.bytes -= stored.bytes;
+            usage.outlined.remove(&key.1);
+            if usage.bytes == 0 && usage.outlined.is_empty() {
+                self.usage.remove(&key.0);
+            }
+        }
+        Some(stored)
     }
 
     /// `version` is the resource version of the deletion, if known.
     fn remove(&mut self, key: &ObjectKey, version: Option<String>) -> Change<K> {
-        let old = self.objects.remove(key).and_then(|stored| stored.body.open());
+        let old = self.take(key).and_then(|stored| stored.body.open());
         if let Some(old) = &old {
             self.leave_network(key, old);
         }

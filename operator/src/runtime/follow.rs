@@ -10,8 +10,8 @@ use kube::{
 
 use super::cache::{Cache, Cached, Change, key_of};
 
-/// Page size if the server does not support streaming lists.
-const PAGE_SIZE: u32 = 100;
+/// Page size if the server does not support streaming lists. A page is held in memory, and an object can exceed 1 MiB.
+const PAGE_SIZE: u32 = 25;
 
 /// Watches a kind in a namespace (`None` means all namespaces). Calls `changed` for every change after the cache has
 /// applied it, and `listed` after the first full list. Lists are streamed if the server supports it, so that neither

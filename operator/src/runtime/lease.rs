@@ -1,13 +1,11 @@
 //! Leader election with a Lease. It avoids duplicate work; safety never depends on it. A replica that loses the lease
 //! exits, because another replica may have taken over its work in progress.
+//!
+//! Candidates exclude each other only if they watch a common namespace; see [`holders`].
 
-use std::{thread, time::Duration};
+use std::{collections::BTreeMap, thread, time::Duration};
 
-use k8s_openapi::{
-    api::coordination::v1::{Lease, LeaseSpec},
-    apimachinery::pkg::apis::meta::v1::MicroTime,
-    jiff::Timestamp,
-};
+use k8s_openapi::{api::coordination::v1::Lease, apimachinery::pkg::apis::meta::v1::MicroTime, jiff::Timestamp};
 use kube::{
     Api, Client,
     api::{ObjectMeta, PostParams},
@@ -17,7 +15,19 @@ use tokio::{
     time::Instant,
 };
 
-use super::Tenure;
+use super::{
+    Tenure,
+    holders::{self, Holders, Share},
+};
+
+/// A process that wants to lead.
+#[derive(Clone, Debug)]
+pub struct Candidate {
+    /// Its unique name.
+    pub identity: String,
+    /// The namespaces that it watches; empty for all.
+    pub namespaces: Vec<String>,
+}
 
 /// Timing of the election. A leader stops renewing at `renew_deadline`, well before others may take over at `duration`.
 #[derive(Clone, Copy, Debug)]
@@ -88,17 +98,17 @@ impl Leadership {
         config: kube::Config,
         namespace: &str,
         name: &str,
-        identity: &str,
+        candidate: Candidate,
         settings: LeaseSettings,
     ) -> Result<Self, LeaseError> {
         let (on_acquired, acquired) = oneshot::channel();
         let (on_lost, lost) = oneshot::channel();
         let (release, release_requested) = oneshot::channel();
-        let (namespace, name, identity) = (namespace.to_owned(), name.to_owned(), identity.to_owned());
+        let (namespace, name) = (namespace.to_owned(), name.to_owned());
         let work = move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(async {
-                let mut elector = Elector::new(Client::try_from(config)?, &namespace, &name, &identity, settings);
+                let mut elector = Elector::new(Client::try_from(config)?, &namespace, &name, candidate, settings);
                 let leading = async {
                     elector.acquire().await;
                     // If the receiver was dropped, `release_requested` resolves next.
@@ -144,34 +154,40 @@ impl Leadership {
 }
 
 /// The last observation of another holder, timed on the local clock. Clocks of different hosts are never compared.
-struct ObservedHolder {
-    holder: String,
-    version: String,
+struct ObservedRenewal {
+    renewal: String,
     at: Instant,
+}
+
+/// The result of an attempt to acquire or renew the lease.
+enum Attempt {
+    Held,
+    /// This other holder manages one of the candidate's namespaces.
+    Blocked(String),
 }
 
 /// Takes part in the election.
 pub struct Elector {
     api: Api<Lease>,
     name: String,
-    identity: String,
+    candidate: Candidate,
     settings: LeaseSettings,
     held: Option<Lease>,
-    observed_holder: Option<ObservedHolder>,
+    observed: BTreeMap<String, ObservedRenewal>,
     /// The deadline until which this process may write.
     until: watch::Sender<Option<Instant>>,
 }
 
 impl Elector {
     /// An elector for the lease `name` in `namespace`.
-    pub fn new(client: Client, namespace: &str, name: &str, identity: &str, settings: LeaseSettings) -> Self {
+    pub fn new(client: Client, namespace: &str, name: &str, candidate: Candidate, settings: LeaseSettings) -> Self {
         Self {
             api: Api::namespaced(client, namespace),
             name: name.to_owned(),
-            identity: identity.to_owned(),
+            candidate,
             settings,
             held: None,
-            observed_holder: None,
+            observed: BTreeMap::new(),
             until: watch::Sender::new(None),
         }
     }
@@ -189,14 +205,19 @@ impl Elector {
 
     /// Waits until this process leads.
     pub async fn acquire(&mut self) {
+        let mut logged = None;
         loop {
             let started = Instant::now();
             match tokio::time::timeout(self.settings.renew_deadline, self.attempt()).await {
-                Ok(Ok(true)) => {
+                Ok(Ok(Attempt::Held)) => {
                     self.renewed(started);
                     return;
                 }
-                Ok(Ok(false)) => {}
+                Ok(Ok(Attempt::Blocked(holder))) => {
+                    if logged.replace(holder.clone()).as_ref() != Some(&holder) {
+                        tracing::info!(holder, "on standby: the holder manages a namespace that this replica watches");
+                    }
+                }
                 Ok(Err(error)) => tracing::warn!(%error, lease = %self.name, "failed to acquire the lease"),
                 Err(_) => tracing::warn!(lease = %self.name, "acquiring the lease timed out"),
             }
@@ -212,11 +233,8 @@ impl Elector {
             let started = Instant::now();
             let left = self.settings.renew_deadline.saturating_sub(renewed.elapsed());
             match tokio::time::timeout(left, self.attempt()).await {
-                Ok(Ok(true)) => renewed = self.renewed(started),
-                Ok(Ok(false)) => {
-                    let holder = self.observed_holder.as_ref().map(|seen| seen.holder.clone()).unwrap_or_default();
-                    return LeaseError::Taken { lease: self.name.clone(), holder };
-                }
+                Ok(Ok(Attempt::Held)) => renewed = self.renewed(started),
+                Ok(Ok(Attempt::Blocked(holder))) => return LeaseError::Taken { lease: self.name.clone(), holder },
                 Ok(Err(error)) => tracing::warn!(%error, lease = %self.name, "failed to renew the lease"),
                 Err(_) => {}
             }
@@ -234,15 +252,12 @@ impl Elector {
     pub async fn release(&mut self) {
         let releasing = async {
             loop {
-                let held = match self.held.take() {
-                    Some(lease) => Some(lease),
-                    None => self.api.get_opt(&self.name).await?.filter(|lease| self.is_ours(lease)),
-                };
-                let Some(mut lease) = held else { return Ok(()) };
-                if let Some(spec) = lease.spec.as_mut() {
-                    spec.holder_identity = None;
-                    spec.lease_duration_seconds = Some(1);
+                let Some(mut lease) = self.latest().await? else { return Ok(()) };
+                let mut holders = holders::read(&lease);
+                if holders.remove(&self.candidate.identity).is_none() {
+                    return Ok(());
                 }
+                holders::write(&mut lease, &holders).map_err(kube::Error::SerdeError)?;
                 match self.api.replace(&self.name, &PostParams::default(), &lease).await {
                     Err(kube::Error::Api(status)) if status.code == 409 => {}
                     replaced => return replaced.map(drop),
@@ -254,89 +269,63 @@ impl Elector {
         }
     }
 
-    fn is_ours(&self, lease: &Lease) -> bool {
-        let holder = lease.spec.as_ref().and_then(|spec| spec.holder_identity.as_deref());
-        holder == Some(self.identity.as_str())
-    }
-
-    /// One attempt to take or renew, by compare-and-swap on the resource version. True if this process holds it now.
-    async fn attempt(&mut self) -> Result<bool, kube::Error> {
-        let live = match &self.held {
-            Some(lease) => Some(lease.clone()),
-            None => self.api.get_opt(&self.name).await?,
-        };
-        let Some(live) = live else {
-            return self.settle(self.api.create(&PostParams::default(), &self.lease(None)).await).await;
-        };
-        let holder = live.spec.as_ref().and_then(|spec| spec.holder_identity.clone()).unwrap_or_default();
-        if holder != self.identity && !holder.is_empty() && !self.has_expired(&live, &holder) {
-            return Ok(false);
+    /// The lease as this process last wrote it, or else from the API server.
+    async fn latest(&mut self) -> Result<Option<Lease>, kube::Error> {
+        match self.held.take() {
+            Some(lease) => Ok(Some(lease)),
+            None => self.api.get_opt(&self.name).await,
         }
-        let wanted = self.lease(Some(&live));
-        self.settle(self.api.replace(&self.name, &PostParams::default(), &wanted).await).await
     }
 
-    async fn settle(&mut self, result: Result<Lease, kube::Error>) -> Result<bool, kube::Error> {
-        match result {
-            Ok(lease) => {
-                self.held = Some(lease);
-                self.observed_holder = None;
-                Ok(true)
+    /// One attempt to acquire or renew, by compare-and-swap on the resource version.
+    async fn attempt(&mut self) -> Result<Attempt, kube::Error> {
+        loop {
+            let live = self.latest().await?;
+            let exists = live.is_some();
+            let mut lease = live.unwrap_or_else(|| Lease {
+                metadata: ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() },
+                spec: None,
+            });
+            let mut others = holders::read(&lease);
+            let is_renewal = others.remove(&self.candidate.identity).is_some();
+            self.remove_expired(&mut others);
+            if let Some((holder, _)) = others.iter().find(|(_, share)| share.overlaps(&self.candidate.namespaces)) {
+                return Ok(Attempt::Blocked(holder.clone()));
             }
-            Err(kube::Error::Api(status)) if status.code == 409 => {
-                // Either another replica wrote, or this replica's write succeeded and the response was lost.
-                self.held = None;
-                let live = self.api.get_opt(&self.name).await?;
-                if live.as_ref().is_some_and(|lease| self.is_ours(lease)) {
-                    self.held = live;
-                    return Ok(true);
+            let now = Timestamp::now();
+            let spec = lease.spec.get_or_insert_default();
+            if !is_renewal {
+                spec.acquire_time = Some(MicroTime(now));
+                spec.lease_transitions = Some(spec.lease_transitions.map_or(0, |count| count.saturating_add(1)));
+            }
+            spec.renew_time = Some(MicroTime(now));
+            spec.lease_duration_seconds = i32::try_from(self.settings.duration.as_secs()).ok();
+            let share = Share { namespaces: self.candidate.namespaces.clone(), renewal: now.to_string() };
+            others.insert(self.candidate.identity.clone(), share);
+            holders::write(&mut lease, &others).map_err(kube::Error::SerdeError)?;
+            let parameters = PostParams::default();
+            let written = if exists {
+                self.api.replace(&self.name, &parameters, &lease).await
+            } else {
+                self.api.create(&parameters, &lease).await
+            };
+            match written {
+                // Another holder or candidate wrote first.
+                Err(kube::Error::Api(status)) if status.code == 409 => {}
+                written => {
+                    self.held = Some(written?);
+                    return Ok(Attempt::Held);
                 }
-                let holder =
-                    live.as_ref().and_then(|lease| lease.spec.as_ref()).and_then(|spec| spec.holder_identity.clone());
-                self.observed_holder = Some(ObservedHolder {
-                    holder: holder.unwrap_or_default(),
-                    version: live.and_then(|lease| lease.metadata.resource_version).unwrap_or_default(),
-                    at: Instant::now(),
-                });
-                Ok(false)
-            }
-            Err(error) => Err(error),
-        }
-    }
-
-    /// True once the lease has been unchanged for its whole duration, on the local clock.
-    fn has_expired(&mut self, live: &Lease, holder: &str) -> bool {
-        let version = live.metadata.resource_version.clone().unwrap_or_default();
-        match &self.observed_holder {
-            Some(seen) if seen.version == version => seen.at.elapsed() >= self.settings.duration,
-            _ => {
-                self.observed_holder = Some(ObservedHolder { holder: holder.to_owned(), version, at: Instant::now() });
-                false
             }
         }
     }
 
-    fn lease(&self, previous: Option<&Lease>) -> Lease {
-        let old = previous.and_then(|lease| lease.spec.clone()).unwrap_or_default();
-        let continued = old.holder_identity.as_deref() == Some(self.identity.as_str());
-        let now = Some(MicroTime(Timestamp::now()));
-        Lease {
-            metadata: previous.map_or_else(
-                || ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() },
-                |lease| lease.metadata.clone(),
-            ),
-            spec: Some(LeaseSpec {
-                holder_identity: Some(self.identity.clone()),
-                lease_duration_seconds: i32::try_from(self.settings.duration.as_secs()).ok(),
-                acquire_time: if continued { old.acquire_time } else { now.clone() },
-                renew_time: now,
-                lease_transitions: Some(if continued {
-                    old.lease_transitions.unwrap_or(0)
-                } else {
-                    old.lease_transitions.map_or(0, |count| count.saturating_add(1))
-                }),
-                ..LeaseSpec::default()
-            }),
-        }
+    /// Removes the holders that have not renewed for the lease's whole duration, on the local clock.
+    fn remove_expired(&mut self, others: &mut Holders) {
+        self.observed.retain(|holder, seen| others.get(holder).is_some_and(|share| share.renewal == seen.renewal));
+        others.retain(|holder, share| {
+            let first = || ObservedRenewal { renewal: share.renewal.clone(), at: Instant::now() };
+            self.observed.entry(holder.clone()).or_insert_with(first).at.elapsed() < self.settings.duration
+        });
     }
 }

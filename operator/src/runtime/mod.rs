@@ -8,6 +8,7 @@ mod events;
 mod fence;
 mod fields;
 mod follow;
+mod holders;
 mod lease;
 pub(crate) mod queue;
 mod read;
@@ -21,6 +22,9 @@ pub use events::{EventRecorder, NewEvent, Severity, shorten};
 pub use fence::Tenure;
 pub use fields::unknown_fields;
 pub use follow::follow;
-pub use lease::{Elector, Leadership, LeaseError, LeaseSettings};
+pub use holders::is_held_for;
+pub use lease::{Candidate, Elector, Leadership, LeaseError, LeaseSettings};
 pub use read::find;
-pub use write::{Done, Manifest, Target, Write, WriteError, WriteOutcome, execute, is_not_found, needs_apply};
+pub use write::{
+    Done, Manifest, Target, Write, WriteError, WriteOutcome, check_replacement, execute, is_not_found, needs_apply,
+};

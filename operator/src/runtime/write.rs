@@ -242,13 +242,17 @@ pub enum WriteError {
         #[source]
         source: kube::Error,
     },
+    /// The dry run of a pod's replacement failed.
+    #[error("the pod is kept, because its replacement cannot be created: {0}")]
+    Replacement(#[source] kube::Error),
 }
 
 impl WriteError {
     /// True if the same write will be rejected until the write or a rule of the API server changes. A terminating
     /// namespace rejects all writes but needs no manual action, so it does not count.
     pub fn is_refusal(&self) -> bool {
-        let Self::Api { source: kube::Error::Api(status), .. } = self else { return false };
+        let (Self::Api { source, .. } | Self::Replacement(source)) = self;
+        let kube::Error::Api(status) = source else { return false };
         let mut causes = status.details.iter().flat_map(|details| &details.causes);
         matches!(status.code, 400 | 403 | 422) && !causes.any(|cause| cause.reason == "NamespaceTerminating")
     }
@@ -335,6 +339,17 @@ pub async fn execute(client: &Client, write: &Write) -> Result<Done, WriteError>
         Err(kube::Error::Api(status)) if status.code == 409 => superseded,
         Err(kube::Error::Api(status)) if status.code == 404 && is_on_existing(write) => superseded,
         Err(source) => Err(WriteError::Api { what: write.describe(), source }),
+    }
+}
+
+/// Checks with a dry run that the API server would accept this pod once the existing pod with its name is gone.
+pub async fn check_replacement(client: &Client, pod: &Pod) -> Result<(), WriteError> {
+    let pods: Api<Pod> = Api::namespaced(client.clone(), &pod.namespace().unwrap_or_default());
+    match pods.create(&PostParams { dry_run: true, ..PostParams::default() }, pod).await {
+        // The name is checked after validation and admission. Quotas are the last step of admission, and they still
+        // count the existing pod.
+        Err(kube::Error::Api(status)) if status.code == 409 || status.message.contains("exceeded quota") => Ok(()),
+        result => result.map(drop).map_err(WriteError::Replacement),
     }
 }
 

@@ -212,8 +212,9 @@ async fn argo_cd_installs_upgrades_heals_and_deletes_without_losing_data() {
     let deployments: Api<Deployment> = Api::namespaced(admin.clone(), OPERATOR_NAMESPACE);
     eventually("the Deployment runs", || async {
         let live = deployments.get_opt("operator").await.unwrap().ok_or("none")?;
+        let all = live.spec.replicas;
         let runs = json!({"status": {
-            "observedGeneration": live.metadata.generation, "replicas": 1, "updatedReplicas": 1, "availableReplicas": 1, "readyReplicas": 1,
+            "observedGeneration": live.metadata.generation, "replicas": all, "updatedReplicas": all, "availableReplicas": all, "readyReplicas": all,
         }});
         deployments.patch_status("operator", &PatchParams::default(), &Patch::Merge(runs)).await.map_err(|_| "refused")
     })

@@ -26,7 +26,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-async fn change(scenario: &Scenario, spec: Value) {
+pub(crate) async fn change(scenario: &Scenario, spec: Value) {
     let patch = Patch::Merge(json!({"spec": spec}));
     scenario.api::<Network>().patch("demo", &PatchParams::default(), &patch).await.unwrap();
 }
@@ -166,6 +166,42 @@ async fn a_second_operator_leaves_the_networks_of_the_first_alone() {
     assert!(secrets.unwrap().items.is_empty(), "the second operator created its own CA");
     let nodes = scenario.api::<BizraNode>().list(&ListParams::default()).await.unwrap();
     assert_eq!(nodes.items.len(), 4);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_one_of_two_running_operators_manages_a_new_or_moved_network() {
+    let scenario = Scenario::new("race").await;
+    let homes = [Scenario::new("race-one").await, Scenario::new("race-two").await];
+    let _operators = homes.each_ref().map(|home| scenario.operator_installed_in(&home.namespace));
+    scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
+    let network = wait_until_observed(&scenario).await;
+    eventually("the other operator reports that it ignores the network", || async {
+        let events = scenario.api::<Event>().list(&ListParams::default()).await.unwrap();
+        let is_reported = events.iter().any(|event| event.reason.as_deref() == Some("OperatedElsewhere"));
+        if is_reported { Ok(()) } else { Err("not yet") }
+    })
+    .await;
+    for home in &homes {
+        let secrets = home.api::<Secret>().list(&ListParams::default()).await.unwrap().items;
+        assert_eq!(!secrets.is_empty(), network.operator() == Some(&home.namespace), "Secrets in {}", home.namespace);
+    }
+
+    // Copying the Secrets hands the network over, although the first operator keeps running.
+    let [one, two] = &homes;
+    let (from, to) = if network.operator() == Some(&one.namespace) { (one, two) } else { (two, one) };
+    for mut secret in from.api::<Secret>().list(&ListParams::default()).await.unwrap() {
+        (secret.metadata.namespace, secret.metadata.resource_version) = (None, None);
+        to.api::<Secret>().create(&PostParams::default(), &secret).await.unwrap();
+    }
+    change(&scenario, json!({"updateDeadlineSeconds": 600})).await;
+    eventually("the first operator reports that it ignores the network", || async {
+        let events = scenario.api::<Event>().list(&ListParams::default()).await.unwrap();
+        let text = format!("the operator in {} ignores it", from.namespace);
+        let is_reported = events.iter().any(|event| event.note.as_ref().is_some_and(|note| note.contains(&text)));
+        if is_reported { Ok(()) } else { Err("not yet") }
+    })
+    .await;
+    assert_eq!(wait_until_observed(&scenario).await.operator(), Some(to.namespace.as_str()));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -26,7 +26,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-const CHART: &str = "../charts/bizra-operator";
+pub(crate) const CHART: &str = "../charts/bizra-operator";
 
 /// The namespace of the installation.
 const OWN: &str = "bizra-scoped";
@@ -46,10 +46,15 @@ fn template(values: &[&str]) -> Vec<Value> {
 }
 
 fn rendered(chart: &Path, values: &[&str]) -> Vec<Value> {
+    rendered_in(OWN, chart, values)
+}
+
+/// Returns the objects of a release named `bizra-operator` in this namespace.
+pub(crate) fn rendered_in(namespace: &str, chart: &Path, values: &[&str]) -> Vec<Value> {
     let output = helm()
         .args(["template", "bizra-operator"])
         .arg(chart)
-        .args(["--namespace", OWN])
+        .args(["--namespace", namespace])
         .args(values.iter().flat_map(|value| ["--set", value]))
         .output()
         .unwrap();
@@ -59,7 +64,7 @@ fn rendered(chart: &Path, values: &[&str]) -> Vec<Value> {
     documents.filter(|document| !document.is_null()).collect()
 }
 
-fn of_kind<'a>(objects: &'a [Value], kind: &'a str) -> impl Iterator<Item = &'a Value> {
+pub(crate) fn of_kind<'a>(objects: &'a [Value], kind: &'a str) -> impl Iterator<Item = &'a Value> {
     objects.iter().filter(move |object| object["kind"] == kind)
 }
 
@@ -114,6 +119,67 @@ fn the_chart_sets_no_user_id_on_a_platform_that_assigns_them() {
         (&Value::Null, Some(json!("Platform")))
     );
     assert_eq!(fixed["nodeSelector"], json!({"kubernetes.io/os": "linux"}));
+}
+
+#[test]
+fn the_operator_survives_a_drain_and_its_security_contexts_can_be_overridden() {
+    let objects = template(&["podSecurityContext.runAsUser=1000", "securityContext.readOnlyRootFilesystem=false"]);
+    let deployment = &of_kind(&objects, "Deployment").next().unwrap()["spec"];
+    let budget = &of_kind(&objects, "PodDisruptionBudget").next().unwrap()["spec"];
+    assert_eq!((&deployment["replicas"], &budget["maxUnavailable"]), (&json!(2), &json!(1)));
+    assert_eq!(budget["selector"], deployment["selector"]);
+    let pod = &deployment["template"]["spec"];
+    assert_eq!(
+        (&pod["securityContext"]["runAsUser"], &pod["securityContext"]["runAsNonRoot"]),
+        (&json!(1000), &json!(true))
+    );
+    let container =
+        json!({"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": false});
+    assert_eq!(pod["containers"][0]["securityContext"], container);
+    // `helm upgrade --reuse-values` from an earlier chart has none of the newer values.
+    let earlier =
+        ["podDisruptionBudget=null", "admissionPolicy=null", "podSecurityContext=null", "securityContext=null"];
+    assert_eq!(template(&earlier), template(&[]));
+}
+
+/// Collects a `--set` argument with another value than the default for each leaf of the values' schema.
+fn other_values(path: &str, schema: &Value, default: &Value, found: &mut Vec<String>) {
+    if let Some(properties) = schema["properties"].as_object() {
+        for (name, inner) in properties.iter().filter(|(name, _)| *name != "global") {
+            other_values(format!("{path}.{name}").trim_start_matches('.'), inner, &default[name], found);
+        }
+        return;
+    }
+    let choice = schema["enum"].as_array().and_then(|choices| choices.last()?.as_str());
+    let assignment = match (path, schema["type"].as_str()) {
+        ("image.digest", _) => format!("=sha256:{}", "0".repeat(64)),
+        ("imagePullSecrets", _) => "[0].name=other".to_owned(),
+        ("admissionPolicy.actions", _) => "={Warn}".to_owned(),
+        ("admissionPolicy.enabled", _) => "=false".to_owned(),
+        _ if choice.is_some() => format!("={}", choice.unwrap()),
+        (_, Some("boolean")) => format!("={}", default != true),
+        (_, Some("string")) => "=other".to_owned(),
+        (_, Some("object")) => ".other=other".to_owned(),
+        (_, Some("array")) if schema["items"]["type"] == "object" => "[0].other=other".to_owned(),
+        (_, Some("array")) => if schema["items"]["type"] == "integer" { "={1}" } else { "={other}" }.to_owned(),
+        _ => format!("={}", default.as_u64().unwrap_or(0) + 1),
+    };
+    found.push(format!("{path}{assignment}"));
+}
+
+#[test]
+#[ignore = "renders the chart once for each value; make test-all runs it"]
+fn every_chart_value_changes_what_is_installed() {
+    let read = |file: &str| -> Value {
+        serde_yaml_ng::from_slice(&std::fs::read(Path::new(CHART).join(file)).unwrap()).unwrap()
+    };
+    let mut values = Vec::new();
+    other_values("", &read("values.schema.json"), &read("values.yaml"), &mut values);
+    assert!(values.len() > 40, "{values:?}");
+    let everything = ["metrics.mode=Enabled", "admissionPolicy.enabled=true"];
+    let unchanged = template(&everything);
+    values.retain(|value| template(&[everything[0], everything[1], value]) == unchanged);
+    assert_eq!(values, ["metrics.serviceMonitor.enabled=true"], "only this value is implied by metrics.mode");
 }
 
 #[test]
@@ -191,7 +257,9 @@ async fn the_chart_installs_under_any_name_alongside_other_releases() {
     assert!(notes.contains("were there before this release"), "{notes}");
     // Install the same name in another namespace, and another name in the same namespace.
     helm(&["install", "one", CHART, "--namespace", "releases-two", "--create-namespace"]).await;
-    helm(&["install", "two", CHART, "--namespace", "releases", "--set", "watchNamespaces={releases}"]).await;
+    let values = "--set=watchNamespaces={releases},metrics.mode=Disabled,metrics.labels.release=kps";
+    let notes = helm(Vec::leak(vec!["install", "two", CHART, "--namespace", "releases", values])).await;
+    assert!(notes.contains("values under metrics have no effect"), "{notes}");
     helm(&["upgrade", "one", CHART, "--namespace", "releases-two"]).await;
     for (release, namespace) in [("one", "releases-two"), ("two", "releases"), ("one", "releases")] {
         let arguments: Vec<&'static str> = vec!["uninstall", release, "--namespace", namespace];

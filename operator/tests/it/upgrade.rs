@@ -5,16 +5,22 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use bizra_operator::api::{BizraNode, Network, NodePool, condition, definitions};
+use bizra_operator::{
+    api::{BizraNode, Network, NodePool, condition, definitions},
+    operator::LEASE,
+};
 use bizra_test_support::{
     Metrics, Process,
-    cluster::{Additions, Cluster, OPERATOR_TOKEN, define, start_addon},
+    cluster::{Additions, Cluster, OPERATOR_NAMESPACE, OPERATOR_TOKEN, cluster, define, start_addon},
     free_port,
     kubelet::Kubelet,
     scenario::{Scenario, eventually},
 };
 use k8s_openapi::{
-    api::core::v1::{Namespace, PersistentVolumeClaim, Pod},
+    api::{
+        coordination::v1::Lease,
+        core::v1::{Namespace, PersistentVolumeClaim, Pod},
+    },
     apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,
 };
 use kube::{
@@ -23,9 +29,17 @@ use kube::{
 };
 use serde_json::json;
 
+fn released_directory() -> PathBuf {
+    std::env::var_os("BIZRA_RELEASED").expect("BIZRA_RELEASED is set; run `make upgrade-operator`").into()
+}
+
 fn released_operator(program: &Path, kubeconfig: &Path, port: u16) -> Process {
+    start_operator(program, kubeconfig, port, &["--namespaces=upgrade", "--leader-election=false"])
+}
+
+fn start_operator(program: &Path, kubeconfig: &Path, port: u16, flags: &[&str]) -> Process {
     let address = format!("--http-addr=127.0.0.1:{port}");
-    let arguments = ["run", "--namespaces=upgrade", "--leader-election=false", &address, "--probe-interval-seconds=1"];
+    let arguments = [&["run", &address, "--probe-interval-seconds=1"], flags].concat();
     let kubeconfig = kubeconfig.display().to_string();
     start_addon("released-operator", &[("KUBECONFIG", &kubeconfig)], program, &arguments)
 }
@@ -59,8 +73,7 @@ async fn wait_until_healthy(scenario: &Scenario, metrics: impl Fn() -> Metrics) 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released operator; make test-all runs it"]
 async fn a_running_network_survives_an_operator_upgrade_and_downgrade() {
-    let released =
-        PathBuf::from(std::env::var_os("BIZRA_RELEASED").expect("BIZRA_RELEASED is set; run `make upgrade-operator`"));
+    let released = released_directory();
     let own = tokio::task::spawn_blocking(|| Cluster::start(&Additions::default())).await.unwrap();
     let admin = own.admin();
     for file in std::fs::read_dir(released.join("crds")).unwrap() {
@@ -121,4 +134,43 @@ async fn a_running_network_survives_an_operator_upgrade_and_downgrade() {
     assert_eq!(state(&scenario).await, before, "the released operator replaced a pod or PVC");
     drop(former);
     tokio::task::spawn_blocking(|| own.stop()).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released operator; make test-all runs it"]
+async fn the_released_operator_and_the_current_one_never_lead_at_the_same_time() {
+    let scenario = Scenario::new("upgrade-lease").await;
+    let leases = Api::<Lease>::namespaced(scenario.admin.clone(), OPERATOR_NAMESPACE);
+    let (released, current) =
+        (released_directory().join("bizra-operator"), Path::new(env!("CARGO_BIN_EXE_bizra-operator")));
+    let start = |program: &Path, identity: &str, namespace: &str| {
+        let (port, flags) = (free_port(), ["--identity", identity, "--namespaces", namespace]);
+        (start_operator(program, &cluster().folder().join("kubeconfig"), port, &flags), port)
+    };
+    let leads = |port: u16| Metrics::scrape(port).map(|metrics| metrics.count("bizra_operator_leader", &[]) == 1);
+    // Waits until exactly the expected operators have led throughout three writes of the Lease.
+    let expect = async |expected: &[(u16, bool)]| {
+        let actual = || expected.iter().map(|(port, _)| Some((*port, leads(*port)?))).collect::<Option<Vec<_>>>();
+        eventually(&format!("{expected:?}"), || async {
+            actual().filter(|actual| actual == expected).ok_or("not yet")
+        })
+        .await;
+        for _ in 0..3 {
+            let version = || async { leases.get(LEASE).await.unwrap().resource_version() };
+            let before = version().await;
+            eventually("a renewal", || async { if version().await == before { Err("not yet") } else { Ok(()) } }).await;
+            assert_eq!(actual().as_deref(), Some(expected));
+        }
+    };
+    let (before, before_port) = start(&released, "before", "upgrade-lease");
+    expect(&[(before_port, true)]).await;
+    let ((one, one_port), (two, two_port)) =
+        (start(current, "one", "upgrade-lease"), start(current, "two", "upgrade-none"));
+    expect(&[(before_port, true), (one_port, false), (two_port, false)]).await;
+    drop(before);
+    expect(&[(one_port, true), (two_port, true)]).await;
+    let (_after, after_port) = start(&released, "after", "upgrade-lease");
+    expect(&[(one_port, true), (two_port, true), (after_port, false)]).await;
+    drop((one, two));
+    expect(&[(after_port, true)]).await;
 }

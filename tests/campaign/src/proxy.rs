@@ -71,7 +71,8 @@ impl Proxy {
         }
         let (parts, body) = request.into_parts();
         let body = body.collect_bytes().await?;
-        let write = Write::of(&parts.method, parts.uri.path(), &parts.headers, &body);
+        let is_dry_run = parts.uri.query().is_some_and(|query| query.contains("dryRun"));
+        let write = Write::of(&parts.method, parts.uri.path(), &parts.headers, &body).filter(|_| !is_dry_run);
         let request = Request::from_parts(parts, Body::from(body));
         match write {
             Some(write) => self.write(write, request).await,

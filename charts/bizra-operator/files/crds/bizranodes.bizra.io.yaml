@@ -649,9 +649,15 @@ spec:
                 additionalProperties:
                   maxLength: 1024
                   type: string
+                  x-kubernetes-validations:
+                  - message: not a valid label value; use at most 63 letters, digits, '-', '_' and '.', starting and ending with a letter or digit
+                    rule: self.matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
                 description: Labels that a host (Kubernetes node) must have to run the pod.
                 maxProperties: 32
                 type: object
+                x-kubernetes-validations:
+                - message: a key is not valid; use an optional prefix such as example.com/, followed by at most 63 letters, digits, '-', '_' and '.', starting and ending with a letter or digit
+                  rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
               pod:
                 default: {}
                 description: Labels and annotations added to the pod.
@@ -666,16 +672,23 @@ spec:
                     x-kubernetes-validations:
                     - message: annotations under bizra.io/ are set by the operator; choose another prefix
                       rule: self.all(key, !key.startsWith('bizra.io/'))
+                    - message: a key is not valid; use an optional prefix such as example.com/, followed by at most 63 letters, digits, '-', '_' and '.', starting and ending with a letter or digit
+                      rule: self.all(key, key.matches('(?i)^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                   labels:
                     additionalProperties:
                       maxLength: 1024
                       type: string
+                      x-kubernetes-validations:
+                      - message: not a valid label value; use at most 63 letters, digits, '-', '_' and '.', starting and ending with a letter or digit
+                        rule: self.matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
                     description: Labels to add to the pod.
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
                     - message: labels under bizra.io/ and app.kubernetes.io/ are set by the operator; choose another prefix
                       rule: self.all(key, !key.startsWith('bizra.io/') && !key.startsWith('app.kubernetes.io/'))
+                    - message: a key is not valid; use an optional prefix such as example.com/, followed by at most 63 letters, digits, '-', '_' and '.', starting and ending with a letter or digit
+                      rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                 type: object
               priorityClassName:
                 description: Priority class of the pod. Voting nodes should have one, so that they are not preempted.
@@ -746,6 +759,12 @@ spec:
                 x-kubernetes-validations:
                 - message: 'set either retention.blocks or retention.fit: true; to switch, set the other one to null'
                   rule: has(self.blocks) != (has(self.fit) && self.fit)
+              serviceAccountName:
+                description: Service account of the pod, in the same namespace. Its token is not mounted. Defaults to `default`.
+                maxLength: 253
+                minLength: 1
+                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                type: string
               signing:
                 default: Allowed
                 description: Whether the node may sign. A `Fenced` node keeps running and stays in sync, but signs nothing. A change takes effect within seconds and needs neither a pod restart nor a permit.
@@ -854,7 +873,7 @@ spec:
                 maxLength: 4096
                 type: string
               conditions:
-                description: 'Conditions, by type. True is the healthy status, except for these types, which report an abnormal state: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated.'
+                description: 'Conditions, by type. True is the healthy status, except for these types, which report an abnormal state: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated, SettingsIgnored.'
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -883,7 +902,7 @@ spec:
                   - status
                   - type
                   type: object
-                maxItems: 16
+                maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
                 - type

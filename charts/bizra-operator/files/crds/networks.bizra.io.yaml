@@ -717,6 +717,19 @@ spec:
                     maximum: 100.0
                     minimum: 1.0
                     type: integer
+                  nodeSelector:
+                    additionalProperties:
+                      maxLength: 1024
+                      type: string
+                      x-kubernetes-validations:
+                      - message: not a valid label value; use at most 63 letters, digits, '-', '_' and '.', starting and ending with a letter or digit
+                        rule: self.matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
+                    description: 'Labels that a host (Kubernetes node) must have to run the pods, in addition to `kubernetes.io/os: linux`.'
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: a key is not valid; use an optional prefix such as example.com/, followed by at most 63 letters, digits, '-', '_' and '.', starting and ending with a letter or digit
+                      rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                   rateLimit:
                     default:
                       image:
@@ -848,6 +861,12 @@ spec:
                         maxProperties: 64
                         type: object
                     type: object
+                  serviceAccountName:
+                    description: Service account of the pods, in the same namespace. Its token is not mounted. Defaults to `default`.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                    type: string
                   tls:
                     description: TLS certificate of the gateway. If unset, the gateway serves plaintext.
                     properties:
@@ -866,6 +885,28 @@ spec:
                     required:
                     - secret
                     type: object
+                  tolerations:
+                    description: Taints that the pods tolerate.
+                    items:
+                      properties:
+                        effect:
+                          maxLength: 1024
+                          type: string
+                        key:
+                          maxLength: 1024
+                          type: string
+                        operator:
+                          maxLength: 1024
+                          type: string
+                        tolerationSeconds:
+                          format: int64
+                          type: integer
+                        value:
+                          maxLength: 1024
+                          type: string
+                      type: object
+                    maxItems: 32
+                    type: array
                   trustedProxies:
                     default: 0
                     description: Number of trusted proxies between clients and the gateway that set `X-Forwarded-For`, such as a layer 7 load balancer. The client IP is the address that the outermost of these proxies saw.
@@ -1116,7 +1157,88 @@ spec:
                     - Disabled
                     type: string
                   monitoring:
-                    description: '`NetworkPolicy` peers that may read the metrics. Defaults to pods in any namespace with the label `app.kubernetes.io/name: prometheus`. An empty list admits no peers. Kubelet probes are always allowed.'
+                    description: '`NetworkPolicy` peers that may read the metrics. Defaults to pods with the label `app.kubernetes.io/name: prometheus` in this namespace, in the namespace `monitoring`, and in namespaces with the label `bizra.io/monitoring: "true"`. An empty list admits no peers. Kubelet probes are always allowed.'
+                    items:
+                      properties:
+                        ipBlock:
+                          properties:
+                            cidr:
+                              maxLength: 1024
+                              type: string
+                            except:
+                              items:
+                                maxLength: 1024
+                                type: string
+                              maxItems: 64
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 1024
+                                    type: string
+                                  operator:
+                                    maxLength: 1024
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 1024
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 64
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                maxLength: 1024
+                                type: string
+                              maxProperties: 64
+                              type: object
+                          type: object
+                        podSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 1024
+                                    type: string
+                                  operator:
+                                    maxLength: 1024
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 1024
+                                      type: string
+                                    maxItems: 64
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 64
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                maxLength: 1024
+                                type: string
+                              maxProperties: 64
+                              type: object
+                          type: object
+                      type: object
+                    maxItems: 16
+                    type: array
+                  traces:
+                    description: '`NetworkPolicy` peers to which the nodes may send traces, on the port of `tracesEndpoint`. If unset, the peers are the namespace of the Service that `tracesEndpoint` names, or its IP address and all pods. For an external host name, they are all addresses. An empty list allows no traces.'
                     items:
                       properties:
                         ipBlock:
@@ -1201,9 +1323,15 @@ spec:
                 additionalProperties:
                   maxLength: 1024
                   type: string
+                  x-kubernetes-validations:
+                  - message: not a valid label value; use at most 63 letters, digits, '-', '_' and '.', starting and ending with a letter or digit
+                    rule: self.matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
                 description: Labels that a host (Kubernetes node) must have to run the pod.
                 maxProperties: 32
                 type: object
+                x-kubernetes-validations:
+                - message: a key is not valid; use an optional prefix such as example.com/, followed by at most 63 letters, digits, '-', '_' and '.', starting and ending with a letter or digit
+                  rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
               pod:
                 default: {}
                 description: Labels and annotations added to the pod.
@@ -1218,16 +1346,23 @@ spec:
                     x-kubernetes-validations:
                     - message: annotations under bizra.io/ are set by the operator; choose another prefix
                       rule: self.all(key, !key.startsWith('bizra.io/'))
+                    - message: a key is not valid; use an optional prefix such as example.com/, followed by at most 63 letters, digits, '-', '_' and '.', starting and ending with a letter or digit
+                      rule: self.all(key, key.matches('(?i)^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                   labels:
                     additionalProperties:
                       maxLength: 1024
                       type: string
+                      x-kubernetes-validations:
+                      - message: not a valid label value; use at most 63 letters, digits, '-', '_' and '.', starting and ending with a letter or digit
+                        rule: self.matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
                     description: Labels to add to the pod.
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
                     - message: labels under bizra.io/ and app.kubernetes.io/ are set by the operator; choose another prefix
                       rule: self.all(key, !key.startsWith('bizra.io/') && !key.startsWith('app.kubernetes.io/'))
+                    - message: a key is not valid; use an optional prefix such as example.com/, followed by at most 63 letters, digits, '-', '_' and '.', starting and ending with a letter or digit
+                      rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                 type: object
               priorityClassName:
                 description: Priority class of the pod. Voting nodes should have one, so that they are not preempted.
@@ -1253,6 +1388,19 @@ spec:
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                    nodeSelector:
+                      additionalProperties:
+                        maxLength: 1024
+                        type: string
+                        x-kubernetes-validations:
+                        - message: not a valid label value; use at most 63 letters, digits, '-', '_' and '.', starting and ending with a letter or digit
+                          rule: self.matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
+                      description: 'Labels that a host (Kubernetes node) must have to run the pods, in addition to `kubernetes.io/os: linux`.'
+                      maxProperties: 32
+                      type: object
+                      x-kubernetes-validations:
+                      - message: a key is not valid; use an optional prefix such as example.com/, followed by at most 63 letters, digits, '-', '_' and '.', starting and ending with a letter or digit
+                        rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                     resources:
                       description: Compute resources. Defaults to 100m of CPU and 256Mi of memory.
                       properties:
@@ -1295,6 +1443,12 @@ spec:
                       required:
                       - name
                       type: object
+                    serviceAccountName:
+                      description: Service account of the pods, in the same namespace. Its token is not mounted. Defaults to `default`.
+                      maxLength: 253
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                      type: string
                     sink:
                       description: Type of the database.
                       enum:
@@ -1304,6 +1458,28 @@ spec:
                       - MongoDB
                       - Redis
                       type: string
+                    tolerations:
+                      description: Taints that the pods tolerate.
+                      items:
+                        properties:
+                          effect:
+                            maxLength: 1024
+                            type: string
+                          key:
+                            maxLength: 1024
+                            type: string
+                          operator:
+                            maxLength: 1024
+                            type: string
+                          tolerationSeconds:
+                            format: int64
+                            type: integer
+                          value:
+                            maxLength: 1024
+                            type: string
+                        type: object
+                      maxItems: 32
+                      type: array
                   required:
                   - name
                   - secret
@@ -1448,6 +1624,12 @@ spec:
                     - LoadBalancer
                     type: string
                 type: object
+              serviceAccountName:
+                description: Service account of the pod, in the same namespace. Its token is not mounted. Defaults to `default`.
+                maxLength: 253
+                minLength: 1
+                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                type: string
               storage:
                 default:
                   size: 10Gi
@@ -1578,7 +1760,7 @@ spec:
                 - Stake
                 type: string
               conditions:
-                description: 'Conditions, by type. True is the healthy status, except for these types, which report an abnormal state: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated.'
+                description: 'Conditions, by type. True is the healthy status, except for these types, which report an abnormal state: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated, SettingsIgnored.'
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -1607,7 +1789,7 @@ spec:
                   - status
                   - type
                   type: object
-                maxItems: 16
+                maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
                 - type

@@ -17,7 +17,7 @@ use super::{Action, Context, ReconcileError, Source, network::canary};
 use crate::{
     api::{BizraNode, Signing},
     probe::{Pace, ReportedStatus},
-    runtime::key_of,
+    runtime::{check_replacement, key_of},
 };
 
 /// Requeue delay for a node that has not reached its desired state.
@@ -45,7 +45,10 @@ pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Ac
     if node.meta().deletion_timestamp.is_some() {
         return Ok(Action::await_change());
     }
-    let outcome = act::act(&context, &node, &plan.steps).await;
+    let mut outcome = act::act(&context, &node, &plan.steps).await;
+    if let (Ok(()), Some(_), Some(replacement)) = (&outcome, &plan.eviction, &plan.replacement) {
+        outcome = check_replacement(&context.client, replacement).await;
+    }
     let again = if outcome.is_ok() { act::evict(&context, &node, &plan).await? } else { None };
     if observed.reported == ReportedStatus::Unasked
         && node.status.as_ref().is_some_and(|status| !status.conditions.is_empty())

@@ -94,6 +94,8 @@ pub struct Plan {
     pub revision: Option<String>,
     /// The eviction that would bring the pod to that revision, and its authorization.
     pub eviction: Option<(Write, Authorization)>,
+    /// The pod that replaces an outdated one. The outdated pod is evicted only if the API server would accept it.
+    pub replacement: Option<Box<Pod>>,
     /// The repair that the eviction executes. `None` if the eviction is for a spec change.
     pub repairs: Option<Repair>,
     /// Why the pod keeps a newer image than the spec asks for.
@@ -138,6 +140,7 @@ pub fn plan(node: &BizraNode, observed: &Observed, default_image: &ImageSpec) ->
             revision: None,
             refused_image: None,
             eviction: None,
+            replacement: None,
             repairs: None,
             healing: Healing::unchanged(node),
             genesis_hash: observed.genesis.as_ref().and_then(file).map(genesis::hash),
@@ -508,6 +511,7 @@ impl Planner<'_> {
             self.step(Write::delete(existing), Some(event));
             return Ok(());
         }
+        self.plan.replacement = (self.plan.up_to_date == Some(false)).then(|| Box::new(desired));
         self.touch(existing);
         self.count_in_budget(existing);
         let due = match (self.plan.healing.next, &self.plan.healing.repair) {

@@ -24,7 +24,7 @@ use crate::{
             ConditionStatus, Conditions, Reason, ReconcileProgress, condition_events, find, is_startup_step, is_true,
             refused,
         },
-        hosts,
+        hosts, ignored,
         key_report::KeyReading,
         quorum,
     },
@@ -166,6 +166,7 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
     } else if let Some(withheld) = &withheld {
         conditions.set(condition::FENCED, ConditionStatus::False, withheld);
     }
+    ignored::report(&mut conditions, ignored::of_node(&node.spec.template, observed.claim.as_ref()));
     set_synced(&mut conditions, &observed.reported);
     conditions.set(condition::UP_TO_DATE, up_to_date, &why);
     if plan.key_not_in_genesis {

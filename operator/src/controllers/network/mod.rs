@@ -55,11 +55,17 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
         context.forget(&uid);
         return Ok(Action::await_change());
     };
-    // An operator that has the network's CA Secrets has been handed the network.
-    if !context.manages(Some(&network)) && observed.authorities.is_empty() && observed.unreadable_authority.is_none() {
+    if !context.manages(Some(&network)) {
+        // An operator that has the network's CA Secrets has been handed the network. The previous one may still run
+        // and have them too, so it must not take the network back.
+        let has_authority = !observed.authorities.is_empty() || observed.unreadable_authority.is_some();
+        if network.operator().is_none() || (has_authority && !context.has_managed(&uid)) {
+            return claim(&context, network).await;
+        }
         context.recorder.emit(network.object_ref(&()), elsewhere(&network, &context.settings.operator_namespace));
         return Ok(Action::requeue(REQUEUE_UNMANAGED));
     }
+    context.set_managed(&uid);
     // This must precede the first poll of any node.
     if let Some((genesis, hash)) = own_genesis(&network, &observed, &plan)
         && let Some(digest) = decode_hex(&hash)
@@ -97,12 +103,23 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
     Ok(Action::requeue(due.map_or(wait, |due| wait.min(due))))
 }
 
+/// Records this operator in the status before it writes anything else for the network. The write carries the resource
+/// version, so only one of several operators succeeds. The change of the status triggers the next reconcile.
+async fn claim(context: &Context, mut network: Network) -> Result<Action, ReconcileError> {
+    network.status.get_or_insert_default().operator = Some(context.settings.operator_namespace.clone());
+    match context.write_status(&network).await {
+        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
+        written => written.map_err(ReconcileError::Report)?,
+    }
+    Ok(Action::requeue(REQUEUE_IN_PROGRESS))
+}
+
 /// The Event for a network that another operator manages.
 fn elsewhere(network: &Network, own: &str) -> NewEvent {
-    let other = network.status.as_ref().and_then(|status| status.operator.as_deref()).unwrap_or_default();
+    let other = network.operator().unwrap_or_default();
     let name = network.name_any();
     let note = format!(
-        "this network is managed by the operator in namespace {other}, so the operator in {own} ignores it; to move it, copy the Secrets labeled {}={name} from {other} to {own} (docs/install.md, Moving)",
+        "this network is managed by the operator in namespace {other}, so the operator in {own} ignores it; to move it, copy the Secrets labeled {}={name} from {other} to {own} and restart the operator there (docs/install.md, Moving)",
         labels::NETWORK
     );
     NewEvent { severity: Severity::Warning, reason: "OperatedElsewhere".to_owned(), note }

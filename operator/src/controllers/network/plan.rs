@@ -32,6 +32,7 @@ use crate::{
         gateway::{self, Role},
         genesis, labels, names, network_policy, node as node_builder, projection,
         service::{self, ServiceTarget},
+        workload,
     },
     runtime::{Manifest, Write, named, needs_apply},
 };
@@ -353,7 +354,8 @@ impl Planner<'_> {
             return self.align(std::slice::from_ref(running), &[]);
         }
         let running = running.and_then(|running| running.spec.replicas);
-        let wanted = gateway::parts(self.network, &self.name, &self.namespace, observed.platform, running)?;
+        let mut wanted = gateway::parts(self.network, &self.name, &self.namespace, observed.platform, running)?;
+        workload::select_linux_hosts(&mut wanted.deployments, &live.deployments)?;
         self.align(&live.config_maps, &wanted.config_maps)?;
         self.align(&live.services, &wanted.services)?;
         for role in Role::ALL {
@@ -365,11 +367,19 @@ impl Planner<'_> {
         self.align(&live.autoscalers, &wanted.autoscalers)
     }
 
-    /// Plans the projections. As with the gateway, the chain does not depend on them.
+    /// Plans the projections. As with the gateway, the chain does not depend on them. They get a new image once a
+    /// validator is in sync with it.
     fn projections(&mut self, default_image: &ImageSpec) -> Result<(), ReconcileError> {
         let observed = self.observed;
         let Ok(live) = &observed.projections else { return Ok(()) };
-        let wanted = projection::parts(self.network, &self.name, &self.namespace, observed.platform, default_image);
+        let mut wanted = projection::parts(self.network, &self.name, &self.namespace, observed.platform, default_image);
+        if let Some(good) =
+            self.plan.roll.as_ref().and_then(|roll| roll.good.as_ref().filter(|good| **good != roll.target))
+        {
+            let proven = projections::image_of_revision(self.network, observed, good);
+            projection::hold_back_image(&mut wanted.deployments, &live.deployments, proven);
+        }
+        workload::select_linux_hosts(&mut wanted.deployments, &live.deployments)?;
         self.align(&live.services, &wanted.services)?;
         for name in [names::full_nodes(&self.name), names::projections(&self.name)] {
             self.policy(named(&live.policies, &name), named(&wanted.policies, &name).cloned())?;

@@ -5,9 +5,12 @@ use kube::ResourceExt as _;
 
 use super::observe::{Observed, available};
 use crate::{
-    api::{Activity, Network, condition},
-    domain::conditions::{ConditionStatus, Reason, is_true},
-    resources::{labels, names, pod},
+    api::{Activity, ImageSpec, Network, condition},
+    domain::{
+        conditions::{ConditionStatus, Reason, is_true},
+        ownership::{Ownership, ownership},
+    },
+    resources::{labels, names, pod, workload},
     runtime::named,
 };
 
@@ -32,8 +35,11 @@ pub(super) fn readiness(network: &Network, observed: &Observed) -> (ConditionSta
     if late.is_empty() {
         return (ConditionStatus::True, Reason::new("InSync", "all projections are at the head of the chain"));
     }
-    let failures =
-        late.iter().filter_map(|projection| Some(format!("{projection}: {}", failure(observed, projection)?)));
+    let failures = late.iter().filter_map(|projection| {
+        let rejection = named(&parts.deployments, &names::projection(&name, projection)).and_then(workload::rejection);
+        let why = rejection.map(str::to_owned).or_else(|| failure(observed, projection))?;
+        Some(format!("{projection}: {why}"))
+    });
     let failures: Vec<String> = failures.collect();
     if !failures.is_empty() {
         return (ConditionStatus::False, Reason::new("Failing", failures.join("; ")));
@@ -53,6 +59,17 @@ pub(super) fn readiness(network: &Network, observed: &Observed) -> (ConditionSta
         late.join(", ")
     );
     (ConditionStatus::False, Reason::new("Behind", message))
+}
+
+/// The image of the network's own validators that have this revision.
+pub(super) fn image_of_revision<'a>(
+    network: &Network,
+    observed: &'a Observed,
+    revision: &str,
+) -> Option<&'a ImageSpec> {
+    let mut ours = observed.nodes.iter().filter(|node| ownership(&node.metadata, network) == Ownership::Ours);
+    let node = ours.find(|node| pod::annotation(&node.metadata, labels::TEMPLATE_REVISION) == Some(revision))?;
+    Some(&node.spec.template.image)
 }
 
 /// True if the condition may change soon. No watch covers the projections' pods.
@@ -77,11 +94,14 @@ pub(super) fn with_previous_genesis(observed: &Observed) -> Option<&Pod> {
     })
 }
 
-/// Why a projection's pod is not running, according to its termination message or its kubelet.
+/// Why a projection's pod is not running, according to the scheduler, its termination message or its kubelet.
 fn failure(observed: &Observed, projection: &str) -> Option<String> {
     let is_own = |pod: &&Pod| pod::label(&pod.metadata, labels::COMPONENT) == Some(projection);
-    let containers = observed.projection_pods.iter().filter(is_own).filter_map(|pod| pod.status.as_ref());
-    containers.flat_map(|status| status.container_statuses.iter().flatten()).find_map(container_failure)
+    observed.projection_pods.iter().filter(is_own).filter_map(|pod| pod.status.as_ref()).find_map(|status| {
+        let unscheduled = status.conditions.iter().flatten().find(|one| one.reason.as_deref() == Some("Unschedulable"));
+        let container = || status.container_statuses.iter().flatten().find_map(container_failure);
+        unscheduled.and_then(|condition| condition.message.clone()).or_else(container)
+    })
 }
 
 fn container_failure(container: &ContainerStatus) -> Option<String> {
@@ -140,6 +160,22 @@ mod tests {
             .collect();
         let (_, reason) = readiness(&network(), &observed);
         format!("{}: {}", reason.code, reason.message)
+    }
+
+    #[test]
+    fn the_condition_names_a_rejected_or_unschedulable_pod() {
+        let mut observed = fixtures::network_observed();
+        let pending =
+            json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no host"});
+        let pod = json!({"metadata": {"labels": {labels::COMPONENT: "sql"}}, "status": {"conditions": [pending]}});
+        observed.projection_pods = vec![serde_json::from_value(pod).unwrap()];
+        assert_eq!(readiness(&network(), &observed).1, Reason::new("Failing", "sql: no host"));
+        let deployment = json!({
+            "metadata": {"name": "demo-projection-sql"}, "spec": {"selector": {}, "template": {}},
+            "status": {"conditions": [{"type": "ReplicaFailure", "status": "True", "message": "no service account"}]},
+        });
+        observed.projections.as_mut().unwrap().deployments.push(serde_json::from_value(deployment).unwrap());
+        assert_eq!(readiness(&network(), &observed).1, Reason::new("Failing", "sql: no service account"));
     }
 
     #[test]

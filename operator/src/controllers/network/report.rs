@@ -25,10 +25,11 @@ use crate::{
     domain::{
         conditions::{
             ConditionStatus, Conditions, Reason, ReconcileProgress, condition_events, find, is_true, refused,
+            rejected_pod,
         },
-        history, quorum,
+        history, ignored, quorum,
     },
-    resources::{labels, names, pod},
+    resources::{labels, names, pod, workload},
     runtime::{NewEvent, named, shorten},
 };
 
@@ -148,7 +149,8 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
     let mut conditions = Conditions::new(&old.conditions, generation, observed.now);
     let (is_ready, reason) = readiness(plan, &validators, ready.len());
     conditions.set(condition::READY, ConditionStatus::from(is_ready), &reason);
-    let refused = failure.and_then(ReconcileError::refusal).map(refused);
+    let own_nodes = || validators.iter().filter_map(|validator| validator.node);
+    let refused = failure.and_then(ReconcileError::refusal).map(refused).or_else(|| rejected_pod(own_nodes()));
     conditions.set_progress(&ReconcileProgress {
         ready: is_ready,
         reason: &reason,
@@ -190,6 +192,7 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
     let (condition_status, reason) = policy::condition(network, observed, in_force);
     conditions.set(condition::POLICY_APPLIED, condition_status, &reason);
     set_quorum(&mut conditions, plan, ready_power, total_power);
+    set_ignored(&mut conditions, network, plan, ignored::of_nodes(own_nodes()));
     set_synced(&mut conditions, lag);
     set_up_to_date(&mut conditions, plan);
     set_certificates(&mut conditions, observed, plan);
@@ -318,6 +321,9 @@ fn gateway(observed: &Observed, network: &str) -> (ConditionStatus, Reason) {
     if let Err(error) = &observed.gateway {
         return (ConditionStatus::Unknown, Reason::new("GatewayUnreadable", error.clone()));
     }
+    let mut live = observed.gateway.iter().flat_map(|parts| &parts.deployments);
+    let rejection = live.find_map(workload::rejection);
+    let rejection = rejection.map(|why| format!("; the API server rejects new pods: {why}")).unwrap_or_default();
     match serving(observed, network) {
         Some((serving, wanted)) if serving > 0 => {
             // Omit the exact count, which changes with every restart.
@@ -326,7 +332,7 @@ fn gateway(observed: &Observed, network: &str) -> (ConditionStatus, Reason) {
             } else {
                 "all gateway replicas are available"
             };
-            (ConditionStatus::True, Reason::new("Serving", some))
+            (ConditionStatus::True, Reason::new("Serving", format!("{some}{rejection}")))
         }
         Some((_, 0)) => (
             ConditionStatus::False,
@@ -334,7 +340,8 @@ fn gateway(observed: &Observed, network: &str) -> (ConditionStatus, Reason) {
         ),
         _ => {
             let name = names::gateway(network);
-            let message = format!("no gateway replica is available yet; see kubectl describe deployment/{name}");
+            let message =
+                format!("no gateway replica is available yet; see kubectl describe deployment/{name}{rejection}");
             (ConditionStatus::False, Reason::new("Starting", message))
         }
     }
@@ -363,6 +370,11 @@ fn set_quorum(conditions: &mut Conditions<'_>, plan: &Plan, ready: u128, total: 
         (ConditionStatus::False, Reason::new("NoQuorum", message))
     };
     conditions.set(condition::QUORUM_SAFE, condition_status, &reason);
+}
+
+fn set_ignored(conditions: &mut Conditions<'_>, network: &Network, plan: &Plan, of_nodes: Option<String>) {
+    let genesis = if let Ceremony::Done { genesis, .. } = &plan.ceremony { Some(genesis) } else { None };
+    ignored::report(conditions, ignored::of_network(&network.spec, genesis).into_iter().chain(of_nodes));
 }
 
 /// The message omits the lag, which has its own status field. Including it would cause a write for every block.

@@ -10,8 +10,9 @@ use crate::{
     domain::{
         conditions::{
             ConditionStatus, Conditions, Reason, ReconcileProgress, condition_events, find, is_true, refused,
+            rejected_pod,
         },
-        history,
+        history, ignored,
         ownership::{Ownership, ownership},
     },
     resources::{labels, pod},
@@ -103,6 +104,7 @@ pub fn status(pool: &NodePool, observed: &Observed, plan: &Plan, failure: Option
     let (up_to_date, why) = up_to_date(plan, &tally);
     let refused = failure.filter(|error| error.is_refusal()).map(refused);
     let of_history = history::fault_among(tally.nodes.iter().copied());
+    let refused = refused.or_else(|| rejected_pod(tally.nodes.iter().copied()));
     conditions.set_progress(&ReconcileProgress {
         ready: is_ready,
         reason: &reason,
@@ -126,6 +128,7 @@ pub fn status(pool: &NodePool, observed: &Observed, plan: &Plan, failure: Option
     if let Some(fault) = &of_history {
         conditions.set(condition::DEGRADED, ConditionStatus::True, fault);
     }
+    ignored::report(&mut conditions, ignored::of_nodes(tally.nodes.iter().copied()));
 
     let count = |number: usize| i32::try_from(number).unwrap_or(i32::MAX);
     NodePoolStatus {

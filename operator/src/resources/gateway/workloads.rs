@@ -30,8 +30,8 @@ use crate::{
     resources::{
         labels, names,
         node::{complete_image, image_reference, parse_image, pull_policy},
-        pod::{config_volume, container_security, modest_resources, mount, pod_security, port, pull_secrets, variable},
-        short_hash,
+        pod::{config_volume, container_security, modest_resources, mount, port, variable},
+        short_hash, workload,
     },
 };
 
@@ -76,7 +76,7 @@ pub(super) fn deployments(
         };
         // A hibernated network has no nodes to route to.
         let replicas = if owner.network.spec.activity == Activity::Hibernated { 0 } else { replicas };
-        deploy(owner, *role, replicas, config, container, volumes)
+        deploy(owner, *role, replicas, config, workload::pod(owner, &gateway.workload, container), volumes)
     };
     roles.iter().map(deployment).collect()
 }
@@ -87,7 +87,7 @@ fn deploy(
     role: Role,
     replicas: i32,
     config: &ConfigMap,
-    container: Container,
+    pod: PodSpec,
     volumes: Vec<Volume>,
 ) -> Deployment {
     let selector = role.selector(owner.name);
@@ -101,14 +101,9 @@ fn deploy(
     let read = volumes.iter().any(|volume| volume.config_map.is_some());
     let hash = || short_hash(format!("{:?}", config.data).as_bytes());
     let pod = PodSpec {
-        containers: vec![container],
         volumes: (!volumes.is_empty()).then_some(volumes),
-        automount_service_account_token: Some(false),
-        enable_service_links: Some(false),
-        image_pull_secrets: pull_secrets(&owner.network.spec.template),
-        security_context: Some(pod_security(owner.platform)),
         topology_spread_constraints: Some(vec![apart("kubernetes.io/hostname"), apart("topology.kubernetes.io/zone")]),
-        ..PodSpec::default()
+        ..pod
     };
     Deployment {
         metadata: owner.metadata(role.name(owner.name)),

@@ -8,6 +8,7 @@ use bizra_e2e::scenario::{Scenario, ScenarioError, from_root, hang_limit, sample
 use bizra_e2e::testbed::VALIDATORS;
 use bizra_operator::api::{BizraNode, Network, NodePool};
 use bizra_operator::plugin::Verdict;
+use bizra_operator::plugin::arguments::Reference;
 use bizra_operator::plugin::doctor::doctor;
 use bizra_operator::plugin::logs::{Line, Selection, logs};
 use bizra_operator::plugin::order::{CommandError, fence, restart, unfence};
@@ -50,13 +51,14 @@ async fn run_plugin_commands(scenario: &Scenario) -> Outcome {
     assert!(matches!(&second, Err(CommandError::Refused(why)) if why.contains("the chain stops")), "{second:?}");
     unfence(client, (namespace, "demo-v3"), timeout).await.map_err(|error| failed(&error))?;
 
+    let node: Reference = "bizranode/demo-v2".parse().unwrap();
     let steps = retry_while_refused(|| async {
         let mut steps = Vec::new();
-        restart(client, (namespace, "demo-v2"), timeout, |step| steps.push(step)).await.map(|()| steps)
+        restart(client, (namespace, &node), timeout, |step| steps.push(step)).await.map(|()| steps)
     })
     .await?;
     assert!(steps.len() == 2 && steps[1].starts_with("demo-v2 is in sync"), "{steps:?}");
-    wait(client, (namespace, "demo"), Goal::Ready, timeout).await.map_err(|error| failed(&error))?;
+    wait(client, (namespace, "demo"), "ready".parse().unwrap(), timeout).await.map_err(|error| failed(&error))?;
     wait(client, (namespace, "demo"), Goal::Progress, timeout).await.map_err(|error| failed(&error))?;
 
     let (mut lines, selection) = (Vec::new(), Selection { tail_lines: Some(5), ..Selection::default() });
@@ -64,7 +66,7 @@ async fn run_plugin_commands(scenario: &Scenario) -> Outcome {
         lines.push(line.clone());
         true
     };
-    logs(client, (namespace, "demo"), selection, take).await.map_err(|error| failed(&error))?;
+    logs(client, (namespace, &Reference::network("demo")), selection, take).await.map_err(|error| failed(&error))?;
     assert!(lines.is_sorted_by_key(|line| line.at));
     let nodes: BTreeSet<&str> = lines.iter().map(|line| line.node.as_str()).collect();
     assert_eq!(nodes.len(), 4, "{lines:?}");

@@ -11,13 +11,13 @@ use bizra_e2e::scenario::{Scenario, ScenarioError, small_network};
 use bizra_e2e::testbed::Testbed;
 use bizra_operator::api::BizraNode;
 use k8s_openapi::api::{
-    core::v1::{ConfigMap, Pod, Service},
+    core::v1::{ConfigMap, Namespace, Pod, Service},
     networking::v1::NetworkPolicy,
     rbac::v1::PolicyRule,
 };
 use kube::{
     Api, ResourceExt as _,
-    api::{DeleteParams, ListParams},
+    api::{DeleteParams, ListParams, Patch, PatchParams},
 };
 use serde_json::json;
 
@@ -67,6 +67,20 @@ async fn unrelated_pods_reach_no_port_of_a_node_until_its_network_is_opened() ->
         let reached = foreign.reaches("disguised", host, &disguise, &image, &all).await?;
         assert_eq!(reached, Vec::<String>::new(), "a pod that is labeled like the operator, {name}");
     }
+
+    // The label of Prometheus grants access only in a namespace that an administrator has marked.
+    let (prometheus, metrics) =
+        (json!({"app.kubernetes.io/name": "prometheus"}), at(&address, &[bizra_proto::port::MONITORING]));
+    assert_eq!(foreign.reaches("prometheus", &other_host, &prometheus, &image, &all).await?, Vec::<String>::new());
+    let marked = Patch::Merge(json!({"metadata": {"labels": {"bizra.io/monitoring": "true"}}}));
+    let namespaces = Api::<Namespace>::all(scenario.client.clone());
+    namespaces.patch(&foreign.namespace, &PatchParams::default(), &marked).await?;
+    scenario
+        .wait("Prometheus reaches the monitoring port", 60, || async {
+            let reached = foreign.reaches("prometheus", &other_host, &prometheus, &image, &all).await?;
+            Ok(if reached == metrics { Ok(()) } else { Err(format!("{reached:?}")) })
+        })
+        .await?;
 
     // Egress: a pod with a node's labels can reach only nodes. Any other pod can reach the API server.
     let services = Api::<Service>::namespaced(scenario.client.clone(), "default");

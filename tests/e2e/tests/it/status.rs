@@ -74,6 +74,11 @@ async fn status_reports_each_state() -> Outcome {
     admin.wait_healthy().await?;
     admin.expect_status("healthy", 0, &["power in sync 4 of 4"]).await;
 
+    admin.expect_success("status network.bizra.io/demo").await;
+    let (code, log) = admin.invoke("logs bizranode/demo-v0 --since=1h --tail 5").await;
+    let nodes: Vec<_> = log.lines().map(|line| line.split(' ').nth(1)).collect();
+    assert!(code == Some(0) && !nodes.is_empty() && nodes.iter().all(|node| *node == Some("demo-v0")), "{log}");
+
     let directory = tempfile::tempdir().unwrap();
     let guest = admin.acting_as("guest", directory.path());
     guest.expect_status("without permissions", 2, &["cannot read networks", "forbidden"]).await;

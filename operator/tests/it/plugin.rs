@@ -1,0 +1,63 @@
+//! Runs the `kubectl bizra` binary with the kubeconfig files, flags, names and durations that kubectl accepts.
+
+use std::process::Command;
+
+use bizra_operator::api::Network;
+use bizra_test_support::{cluster::cluster, scenario::Scenario};
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{Patch, PatchParams, PostParams};
+use serde_json::json;
+
+/// Runs the plugin with only this value of `KUBECONFIG`, and returns its exit code and output.
+fn plugin(kubeconfig: &str, arguments: &str) -> (Option<i32>, String) {
+    let mut plugin = Command::new(env!("CARGO_BIN_EXE_kubectl-bizra"));
+    let output = plugin.env_clear().env("KUBECONFIG", kubeconfig).args(arguments.split(' ')).output().unwrap();
+    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_plugin_follows_the_conventions_of_kubectl() {
+    let scenario = Scenario::new("plugin").await;
+    scenario.create_network("ledger", json!({"chainId": "ledger-1"})).await;
+    let ready = json!({"type": "Ready", "status": "True", "reason": "A", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+    let status = Patch::Merge(json!({"status": {"observedGeneration": 1, "conditions": [ready]}}));
+    let networks = scenario.api::<Network>();
+    networks.patch_status("ledger", &PatchParams::default(), &status).await.unwrap();
+    // The pod has no host, so its log is empty.
+    let labels = json!({"bizra.io/network": "ledger", "bizra.io/node": "ledger-v0"});
+    let pod = json!({"metadata": {"name": "ledger-v0", "labels": labels}, "spec": {"containers": [{"name": "node", "image": "a"}]}});
+    scenario.api::<Pod>().create(&PostParams::default(), &serde_json::from_value(pod).unwrap()).await.unwrap();
+
+    let directory = tempfile::tempdir().unwrap();
+    let (contexts, gone) = (directory.path().join("contexts"), directory.path().join("gone"));
+    let context =
+        |name, namespace| json!({"name": name, "context": {"cluster": "test", "user": "test", "namespace": namespace}});
+    let file = json!({"current-context": "empty", "contexts": [context("empty", "none"), context("here", "plugin")]});
+    std::fs::write(&contexts, file.to_string()).unwrap();
+    let (own, gone) = (cluster().folder().join("kubeconfig").display().to_string(), gone.display().to_string());
+    let list = format!("{gone}:{}:{own}:", contexts.display());
+    let server = cluster().operator_config().cluster_url;
+
+    for (kubeconfig, arguments, code, text) in [
+        (&list, "wait ledger --context here", 0, ""),
+        (&list, "-n plugin wait ledger --cluster test --user test --request-timeout=30s", 0, ""),
+        (&list, "status", 2, "in namespace none"),
+        (&list, "status -A -n none network.bizra.io/ledger -o yaml", 2, "network: plugin/ledger"),
+        (&gone, &format!("wait ledger -n plugin --kubeconfig {own}"), 0, ""),
+        (&list, &format!("wait ledger -n plugin --kubeconfig {gone}"), 2, "gone"),
+        (&gone, &format!("wait ledger -n plugin -s {server} --token admin --insecure-skip-tls-verify"), 0, ""),
+        (&own, "wait ledger -n plugin --insecure-skip-tls-verify=false", 2, "error"),
+        (&own, "wait ledger -n plugin --as guest", 2, "\"guest\" cannot get"),
+        (&own, "wait ledger -n plugin --as guest --as-group system:masters", 0, ""),
+        (&own, "wait network/ledger -n plugin --timeout=1m --for=condition=ready", 0, ""),
+        (&own, "wait bnet/ledger -n plugin --timeout 0 --for=condition=Ready=False", 1, "Ready is True"),
+        (&own, "wait bizranode/ledger -n plugin", 2, "the name of a Network"),
+        (&own, "logs ledger -n plugin --since=5m --tail -1", 0, ""),
+        (&own, "logs ledger-v0 -n plugin --since 300 --tail 5", 0, ""),
+        (&own, "logs pod/ledger-v0 -n plugin --since-time=2026-01-01T00:00:00Z", 0, ""),
+        (&own, "logs network/ledger-v0 -n plugin", 2, "named ledger-v0"),
+    ] {
+        let (exit_code, output) = tokio::task::block_in_place(|| plugin(kubeconfig, arguments));
+        assert!(exit_code == Some(code) && output.contains(text), "{arguments}: {exit_code:?}, {output}");
+    }
+}
