@@ -255,7 +255,8 @@ impl Kubelet {
         let hash = hex::encode(genesis_hash(genesis.as_bytes()));
         let (key, tls_key) = {
             let mut volumes = self.volumes.lock().unwrap();
-            let volume = volumes.get_mut(&volume_id).unwrap();
+            // A pod that was listed just before its deletion can be paired with the PVC of its successor.
+            let Some(volume) = volumes.get_mut(&volume_id) else { return Ok(()) };
             assert!(volume.pinned.as_ref().is_none_or(|pinned| *pinned == hash), "{name} was given another genesis");
             volume.pinned = Some(hash.clone());
             (volume.key, volume.tls_key.serialize_pem())
