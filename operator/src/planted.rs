@@ -1,5 +1,5 @@
-//! Bugs that the crash campaign injects to verify that its oracles detect them. Release binaries are built without the
-//! Cargo feature `planted`, so [`is`] is a constant `false` and every hook is compiled away.
+//! Bugs that the crash campaign and the model check inject to verify that their oracles detect them. Release binaries
+//! are built without the Cargo feature `planted`, so [`is`] is a constant `false` and every hook is compiled away.
 
 macro_rules! bugs {
     ($($(#[$doc:meta])* $name:ident = $text:literal,)*) => {
@@ -60,6 +60,16 @@ bugs! {
     HibernationTold = "hibernation_told",
     /// Neither a change to a pod nor a failed poll triggers a reconcile.
     LossUnnoticed = "loss_unnoticed",
+    /// Without a quorum, nodes are still updated one at a time.
+    OutageIgnored = "outage_ignored",
+    /// Pods that are slow to start get an untested image.
+    SlowStartUpdated = "slow_start_updated",
+    /// The disruption budget relies on a pod whose key has no power.
+    PowerlessCounted = "powerless_counted",
+    /// Only a Validator's status records which node serves it.
+    VolumesUnread = "volumes_unread",
+    /// An object without a controller is never adopted.
+    OrphansRefused = "orphans_refused",
 }
 
 #[cfg(feature = "planted")]
@@ -77,18 +87,42 @@ mod active {
 
     /// True if this bug is injected.
     pub fn is(bug: Bug) -> bool {
-        ACTIVE.load(Ordering::Relaxed) == bug as usize + 1
+        ACTIVE.load(Ordering::Relaxed) == bug as usize + 1 || super::is_on_this_thread(bug)
     }
 }
 
 #[cfg(feature = "planted")]
 pub use active::{is, plant};
 
-/// Always false: this build cannot inject bugs.
+/// False, except in the model check: this build cannot inject bugs.
 #[cfg(not(feature = "planted"))]
 #[inline]
-pub const fn is(_bug: Bug) -> bool {
+pub fn is(bug: Bug) -> bool {
+    is_on_this_thread(bug)
+}
+
+#[cfg(not(test))]
+const fn is_on_this_thread(_bug: Bug) -> bool {
     false
+}
+
+#[cfg(test)]
+thread_local! {
+    static ON_THIS_THREAD: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
+}
+
+#[cfg(test)]
+fn is_on_this_thread(bug: Bug) -> bool {
+    ON_THIS_THREAD.get() == Some(bug)
+}
+
+/// Calls a function with this bug injected. Tests on other threads are not affected.
+#[cfg(test)]
+pub(crate) fn with<T>(bug: Option<Bug>, call: impl FnOnce() -> T) -> T {
+    let before = ON_THIS_THREAD.replace(bug);
+    let result = call();
+    ON_THIS_THREAD.set(before);
+    result
 }
 
 /// Whether this build can inject bugs. Release binaries assert that it cannot.

@@ -77,7 +77,8 @@ pub enum IdentityError {
     /// The directory was created on another volume.
     #[error(
         "the keys in {path} were created on volume {recorded}, but this is volume {given}: a copied key could \
-         double-sign; reattach the node's original volume, or delete the node and its PVC to start with a new key"
+         double-sign; keep this volume, which may hold the last copy of the chain; reattach the node's original volume, \
+         or give the node new keys as docs/restore.md describes"
     )]
     OtherVolume {
         /// The signer directory.

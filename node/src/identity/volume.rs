@@ -62,7 +62,7 @@ impl SignerFolder {
     /// Opens the directory inside `data_dir`; it must have been made by [`Self::open_or_create`] on this volume.
     pub fn open(data_dir: &Path, volume_id: &str) -> Result<Self, IdentityError> {
         let folder = Self::open_unchecked(data_dir)?;
-        let recorded = file::read_text(&folder.path.join(VOLUME))?;
+        let recorded = folder.volume_id()?;
         if recorded == volume_id {
             Ok(folder)
         } else {
@@ -121,6 +121,11 @@ impl SignerFolder {
     /// The directory itself.
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// The ID of the volume on which the keys were created.
+    pub fn volume_id(&self) -> Result<String, IdentityError> {
+        file::read_text(&self.path.join(VOLUME))
     }
 
     /// Reads the consensus key.

@@ -52,7 +52,7 @@ pub fn apply(configuration: &Configuration, document: RestartDocument) -> Result
         return Err(RecoveryError::OutOfOrder { given: number, pinned: volume.pinned.count() });
     }
     restart.follows(volume.pinned.last(), volume.genesis.hash)?;
-    check_record(volume.record(configuration)?.as_ref(), &restart)?;
+    check_record(volume.record()?.as_ref(), &restart)?;
     let applied = confirm(&volume, &restart)?;
     raise_floor(configuration, restart.consensus.epoch)?;
     let file = restart.document.to_file();

@@ -12,7 +12,7 @@ use super::report::{Report, ReportedFinalize, ReportedVote};
 pub struct Draft {
     /// The document, without signatures.
     pub document: RestartDocument,
-    /// Power of the validators that reported, in the last block's epoch.
+    /// Power of the validators that reported from their original volumes, in the last block's epoch.
     pub reporting: u64,
     /// Total power in that epoch.
     pub total: u64,
@@ -108,7 +108,8 @@ pub fn draft(
     let chosen = ReportedVote { epoch: best.block.epoch.0, view: best.certificate.view().0 };
     let power = |reporting: bool| {
         let counted = best.report.validators.iter();
-        let counted = counted.filter(|validator| !reporting || keys.contains(&validator.public_key.as_str()));
+        let attests = |key: &String| reports.iter().any(|report| report.public_key == *key && !report.is_copy);
+        let counted = counted.filter(|validator| !reporting || attests(&validator.public_key));
         counted.fold(0_u64, |sum, validator| sum.saturating_add(validator.power))
     };
     let (reporting, total) = (power(true), power(false));
@@ -117,7 +118,9 @@ pub fn draft(
     let above = |vote: &ReportedFinalize| vote.at > chosen && vote.block != hash;
     let voted_above = reports.iter().find(|report| report.latest_finalize.as_ref().is_some_and(above));
     let doubt = if 3 * u128::from(reporting) < u128::from(total) {
-        Some(format!("the reporting validators have power {reporting} of {total}, less than a third"))
+        Some(format!(
+            "the validators that report from their original volumes have power {reporting} of {total}, less than a third"
+        ))
     } else {
         voted_above.map(|report| {
             format!(

@@ -33,6 +33,7 @@ fn report(node: u8, epoch: u64, height: u64, view: u64, kind: VoteKind) -> Repor
         certificate: encode_certificate(&certificate),
         state_commitment: "05".repeat(32),
         needs_nonce: true,
+        is_copy: false,
         latest_vote: Some(ReportedVote { epoch, view: view + 1 }),
         latest_finalize: Some(finalize(epoch, view, &"77".repeat(32))),
         validators: (1..=4)
@@ -134,4 +135,11 @@ fn conflicting_reports_are_rejected() {
         assert!(matches!(drafted(&[one(), wrong.clone()], true), Err(DraftError::Report { .. })), "{wrong:?}");
     }
     assert!(matches!(drafted(&[], true), Err(DraftError::None)));
+}
+
+#[test]
+fn reports_from_copies_do_not_show_that_no_later_block_is_final() {
+    let reports = two_reports().map(|report| Report { is_copy: true, ..report });
+    assert!(matches!(drafted(&reports, false), Err(DraftError::MayLoseFinality { .. })));
+    assert_eq!(drafted(&reports, true).unwrap().reporting, 0);
 }

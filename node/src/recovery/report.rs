@@ -45,6 +45,10 @@ pub struct Report {
     /// otherwise, because earlier releases reject it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_nonce: bool,
+    /// True if the keys were created on another volume, so that they may have signed more than this volume shows. The
+    /// field is absent otherwise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_copy: bool,
     /// The epoch and view of this key's latest recorded vote.
     pub latest_vote: Option<ReportedVote>,
     /// The latest finalize vote that the record holds.
@@ -96,14 +100,14 @@ fn reported((epoch, view): (Epoch, View)) -> ReportedVote {
     ReportedVote { epoch: epoch.0, view: view.0 }
 }
 
-/// Creates the report of a stopped node. Writes nothing and signs nothing.
+/// Creates the report of a stopped node, or of a copy of its volume. Writes nothing and signs nothing.
 pub fn report(configuration: &Configuration) -> Result<Report, RecoveryError> {
-    let volume = Volume::open(configuration)?;
+    let volume = Volume::open_any(configuration)?;
     let no_chain = || RecoveryError::NoChain(configuration.data_dir.display().to_string());
     if let Some((_, blocks)) = volume.blocks()? {
         volume.pinned.check_blocks(&blocks)?;
     }
-    let record = volume.record(configuration)?;
+    let record = volume.record()?;
     let survey = volume.survey(None)?.ok_or_else(no_chain)?;
     let hex = |digest: Digest| digest.to_string();
     Ok(Report {
@@ -122,6 +126,7 @@ pub fn report(configuration: &Configuration) -> Result<Report, RecoveryError> {
         certificate: encode_certificate(&survey.certificate),
         state_commitment: hex(survey.ledger.state_commitment()?),
         needs_nonce: Protocol::known(Version(survey.set.version)).is_some_and(|known| known.rules().has_restart_nonce),
+        is_copy: volume.signer.volume_id()? != configuration.volume_id,
         latest_vote: record.as_ref().map(|record| reported(record.latest())),
         latest_finalize: record
             .as_ref()

@@ -45,9 +45,18 @@ pub(super) struct Survey {
 }
 
 impl Volume {
+    /// Opens the volume on which the keys were created.
     pub(super) fn open(configuration: &Configuration) -> Result<Self, RecoveryError> {
+        Self::with_signer(configuration, SignerFolder::open(&configuration.data_dir, &configuration.volume_id)?)
+    }
+
+    /// Opens a volume that may be a copy. Use it only to read.
+    pub(super) fn open_any(configuration: &Configuration) -> Result<Self, RecoveryError> {
+        Self::with_signer(configuration, SignerFolder::open_unchecked(&configuration.data_dir)?)
+    }
+
+    fn with_signer(configuration: &Configuration, signer: SignerFolder) -> Result<Self, RecoveryError> {
         let genesis = LoadedGenesis::load(&configuration.genesis_file)?;
-        let signer = SignerFolder::open(&configuration.data_dir, &configuration.volume_id)?;
         if let Some(pinned) = signer.pinned_genesis()?.filter(|pinned| *pinned != genesis.hash) {
             return Err(IdentityError::OtherGenesis { pinned, given: genesis.hash }.into());
         }
@@ -61,11 +70,11 @@ impl Volume {
     }
 
     /// The signing record; `None` if this key has never signed.
-    pub(super) fn record(&self, configuration: &Configuration) -> Result<Option<SigningRecord>, RecoveryError> {
+    pub(super) fn record(&self) -> Result<Option<SigningRecord>, RecoveryError> {
         if self.signer.may_make_record() {
             return Ok(None);
         }
-        let binding = binding(self.genesis.hash, &configuration.volume_id, self.public_key);
+        let binding = binding(self.genesis.hash, &self.signer.volume_id()?, self.public_key);
         let record = RecordFile::read(&self.signer.record_path(), &binding);
         Ok(Some(record.map_err(crate::consensus::ConsensusError::from)?))
     }

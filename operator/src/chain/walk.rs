@@ -118,11 +118,7 @@ impl Chain {
         let parameters = &genesis.parameters;
         let version = Version(parameters.protocol_version);
         let rules = ChainRules { genesis_hash: hash, epoch_blocks: Some(parameters.epoch_blocks), version };
-        let member = |validator: &GenesisValidator| {
-            let (key, power) = (PublicKey(decode_hex(&validator.public_key)?), Power(validator.power()?));
-            Some(Member { key, power, reputation: Reputation::FULL })
-        };
-        let members: Vec<Member> = genesis.validators.iter().filter_map(member).collect();
+        let members = appointed(&genesis.validators);
         // With an unknown protocol version, the operator cannot verify links but still knows the genesis validators.
         let trusted = TrustedEpoch::genesis(rules, genesis.time_milliseconds, members.clone()).ok();
         let genesis = Arc::new(Validators { epoch: 0, members, trusted, block: None });
@@ -216,6 +212,15 @@ impl Chain {
         }
     }
 
+    /// Continues at the set of a restart document (E6), which is trusted as the genesis is. Does nothing if that epoch
+    /// or a later one is known.
+    pub fn restart(&self, epoch: u64, validators: &[GenesisValidator]) {
+        let members = appointed(validators);
+        if self.resume_point().epoch < epoch && (1..=VALIDATORS_MAX).contains(&members.len()) {
+            self.advance_to(Validators::reported(epoch, members));
+        }
+    }
+
     /// Records that a node did not supply the sought set. One node may lie, but if none supplies it in time,
     /// verification restarts at the genesis.
     pub fn record_missing_set(&self, now: Instant) {
@@ -252,6 +257,15 @@ impl Chain {
             self.advance_to(Validators::reported(report.epoch, report.members));
         }
     }
+}
+
+/// The members that a genesis or a restart document lists.
+fn appointed(validators: &[GenesisValidator]) -> Vec<Member> {
+    let member = |validator: &GenesisValidator| {
+        let (key, power) = (PublicKey(decode_hex(&validator.public_key)?), Power(validator.power()?));
+        Some(Member { key, power, reputation: Reputation::FULL })
+    };
+    validators.iter().filter_map(member).collect()
 }
 
 fn members_of(reported: &[ValidatorSetMember]) -> Option<Vec<Member>> {

@@ -132,3 +132,16 @@ fn the_set_after_a_chain_restart_needs_witnesses_with_more_than_a_third_of_the_p
     assert!(chain.follow(link(8, 3, members(9))));
     assert_eq!(epoch(&chain), Some(9));
 }
+
+#[test]
+fn a_restart_document_gives_the_set_unless_a_later_one_is_known() {
+    let appointed = genesis(seeds(20).map(public), 1, Parameters::default()).validators;
+    let restored = chain(None);
+    restored.restart(5, &appointed);
+    let validators = restored.validators().unwrap();
+    assert_eq!((validators.epoch(), validators.power(&public(20)), validators.power(&public(0))), (5, Some(1), None));
+    let later = ResumePoint { epoch: 6, hash: HASH, block: None };
+    let resumed = chain(Some(later));
+    resumed.restart(5, &appointed);
+    assert_eq!(resumed.resume_point(), later);
+}

@@ -163,6 +163,7 @@ pub(crate) fn network_observed() -> network::observe::Observed {
         bystanders: std::collections::BTreeMap::new(),
         statuses: std::collections::BTreeMap::new(),
         validator_set: None,
+        proven: None,
         claims: Vec::new(),
         genesis: None,
         owners: None,

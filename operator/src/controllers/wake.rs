@@ -195,8 +195,10 @@ impl Wakes for BizraNode {
             let network = &node.spec.network_ref.name;
             queues.network(&node.metadata, Some(network));
             queues.validators_of(context, &node.metadata, network, Some(&node.name_any()));
-            for pool in change.old.iter().chain(&change.new).filter_map(|node| owner_of::<NodePool>(&node.metadata)) {
-                queues.pool(&node.metadata, pool);
+            for metadata in change.old.iter().chain(&change.new).map(|node| &node.metadata) {
+                if let Some(pool) = owner_of::<NodePool>(metadata).or_else(|| pod::label(metadata, labels::POOL)) {
+                    queues.pool(metadata, pool);
+                }
             }
         }
     }
@@ -220,7 +222,8 @@ impl Wakes for Validator {
             (status.map(|status| status.conditions.clone()), status.and_then(|status| status.power.clone()))
         };
         let is_same = |old: &Self, new: &Self| is_same(&old.metadata, &new.metadata) && relevant(old) == relevant(new);
-        if owner_of::<Network>(&validator.metadata).is_some() && !is_unchanged(change, is_same) {
+        let is_labeled = pod::label(&validator.metadata, labels::NETWORK).is_some();
+        if (is_labeled || owner_of::<Network>(&validator.metadata).is_some()) && !is_unchanged(change, is_same) {
             queues.network(&validator.metadata, Some(&validator.spec.network_ref.name));
         }
         // Node controllers use this to learn which nodes vote and whose keys can be rotated. They also reread it
@@ -263,7 +266,16 @@ impl Wakes for Pod {
 }
 
 impl Wakes for PersistentVolumeClaim {
-    fn wake(change: &Change<Self>, _: &Context, queues: &Queues) {
+    fn wake(change: &Change<Self>, context: &Context, queues: &Queues) {
+        // A Validator records itself on a new PVC, and may find its node on a restored one.
+        if let (None, Some(claim)) = (&change.old, &change.new)
+            && let (Some(network), Some(node)) = (claim.labels().get(labels::NETWORK), node_of(&claim.metadata))
+        {
+            let validators = context.caches.validators.of_network(&claim.namespace().unwrap_or_default(), network);
+            for validator in validators.iter().filter(|validator| replacement::matters(validator, &node)) {
+                queues.validators.wake(key_of(validator.as_ref()), NETWORK_DELAY);
+            }
+        }
         of_node(change, queues);
         of_network(change, queues);
     }

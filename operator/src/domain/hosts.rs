@@ -28,10 +28,20 @@ pub fn loss(pod: &Pod) -> Option<Loss> {
         Some(Loss { since, what, is_certain: false })
     };
     let gone = || {
-        let since = stranded_since(pod)?;
+        let since = stranded_since(pod, &[])?;
         Some(Loss { since, what: format!("the host of its volume has been gone since {since}"), is_certain: true })
     };
     unreachable().or_else(gone)
+}
+
+/// Returns the loss of the pod's host if that host is either gone or cordoned. The scheduler does not say which.
+pub fn possible_loss(pod: &Pod) -> Option<Loss> {
+    let since = stranded_since(pod, &["were unschedulable"])?;
+    Some(Loss {
+        since,
+        what: format!("the host of its volume has been gone or cordoned since {since}"),
+        is_certain: true,
+    })
 }
 
 /// Returns the time since which the pod's host has been unreachable, if it is.
@@ -49,24 +59,24 @@ fn unreachable_since(pod: &Pod) -> Option<Timestamp> {
 
 /// Returns the time since which the pod's volume has made it unschedulable. Cloud providers delete the `Node` object of
 /// a lost host together with its pods, and the recreated pod waits for a host that has its volume. A host that is only
-/// cordoned or full appears with that reason in the scheduler's message.
-fn stranded_since(pod: &Pod) -> Option<Timestamp> {
+/// cordoned or full appears with that reason in the scheduler's message, unless the reason is `ignored`.
+fn stranded_since(pod: &Pod, ignored: &[&str]) -> Option<Timestamp> {
     let scheduled = condition(pod, "PodScheduled").filter(|condition| condition.status == "False")?;
     let message = scheduled.message.as_deref().filter(|_| scheduled.reason.as_deref() == Some("Unschedulable"))?;
-    is_for_its_volume_alone(message).then(|| scheduled.last_transition_time.as_ref().map(|time| time.0))?
+    is_for_its_volume_alone(message, ignored).then(|| scheduled.last_transition_time.as_ref().map(|time| time.0))?
 }
 
 /// Parses a message such as
 /// `0/4 nodes are available: 1 node(s) had untolerated taint {…}, 3 node(s) had volume node affinity conflict. …`.
 /// Taints and selectors are ignored, because they exclude hosts that never ran the pod.
-fn is_for_its_volume_alone(message: &str) -> bool {
+fn is_for_its_volume_alone(message: &str, ignored: &[&str]) -> bool {
     let Some((_, reasons)) = message.split_once("available: ") else { return false };
     let reasons = reasons.split_once(". ").map_or(reasons, |(reasons, _)| reasons);
     let is_of_volume = |reason: &str| {
         reason.contains("volume node affinity conflict") || reason.contains("match PersistentVolume's node affinity")
     };
-    let is_irrelevant =
-        |reason: &str| reason.contains("untolerated taint") || reason.contains("match Pod's node affinity/selector");
+    let irrelevant = ["untolerated taint", "match Pod's node affinity/selector"];
+    let is_irrelevant = |reason: &str| irrelevant.iter().chain(ignored).any(|part| reason.contains(part));
     let mut reasons = reasons.split(", ");
     reasons.clone().any(is_of_volume) && reasons.all(|reason| is_of_volume(reason) || is_irrelevant(reason))
 }

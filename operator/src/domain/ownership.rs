@@ -1,6 +1,15 @@
-//! Determines who controls an object.
+//! Determines who controls an object, and whether an object without a controller may be adopted.
 
-use kube::{Resource, api::ObjectMeta};
+use std::collections::BTreeMap;
+
+use kube::{Resource, ResourceExt as _, api::ObjectMeta};
+
+use super::conditions::Reason;
+use crate::{
+    planted::{self, Bug},
+    resources::{controlled_by, labels, pod},
+    runtime::Write,
+};
 
 /// Who controls an existing object that has a desired name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,4 +34,33 @@ pub fn ownership<K: Resource<DynamicType = ()>>(object: &ObjectMeta, owner: &K) 
     } else {
         Ownership::Foreign
     }
+}
+
+/// True if the object has no controller, and the operator's labels on it are those of `identity`. An object that a user
+/// created, or that belongs to another network, pool or node, has other labels.
+pub fn is_orphan(object: &ObjectMeta, identity: &BTreeMap<String, String>) -> bool {
+    let has_controller = object.owner_references.iter().flatten().any(|owner| owner.controller == Some(true));
+    let agrees = |key: &str| pod::label(object, key) == identity.get(key).map(String::as_str);
+    !has_controller
+        && object.deletion_timestamp.is_none()
+        && [labels::MANAGED_BY, labels::NETWORK, labels::POOL, labels::NODE].into_iter().all(agrees)
+        && !planted::is(Bug::OrphansRefused)
+}
+
+/// The write that makes `owner` the controller of an [orphan](is_orphan), and its Event. The caller checks the object's
+/// name, and reads the owner live: one that is being deleted with `--cascade=orphan` must not take its objects back.
+pub fn adoption<K, O>(object: &K, owner: &O, identity: &BTreeMap<String, String>) -> Option<(Write, Reason)>
+where
+    K: Resource<DynamicType = ()>,
+    O: Resource<DynamicType = ()>,
+{
+    (is_orphan(object.meta(), identity) && owner.meta().deletion_timestamp.is_none()).then(|| {
+        let message = format!("adopted {} {}, which had no owner", K::kind(&()), object.name_any());
+        (Write::adopt(object, controlled_by(owner)), Reason::new("Adopted", message))
+    })
+}
+
+/// Why an object is not ready while it adopts others.
+pub fn adopting() -> Reason {
+    Reason::new("Adopting", "adopting objects that have the operator's labels and no owner")
 }

@@ -196,6 +196,12 @@ impl Census {
         self.voters.iter().any(|voter| voter.voting_state != VotingState::NotVoting && voter.power > 0)
     }
 
+    /// Whether the nodes that may vote hold more than two thirds of the power.
+    pub fn may_have_quorum(&self) -> bool {
+        let may_vote = self.voters.iter().filter(|voter| voter.voting_state != VotingState::NotVoting);
+        may_vote.map(|voter| voter.power).sum::<u128>() * 3 > self.total * 2
+    }
+
     /// Whether the database of this node, which had finalized `height`, may be moved aside and resynced from peers
     /// (G4). A quorum without the node must be in sync at that height or above. The caller must ensure that only one
     /// node resyncs at a time.

@@ -36,7 +36,7 @@ fn healthy() -> Observed {
     Observed {
         nodes,
         pods: Ok(pods),
-        budgets: Ok(vec![budget::disruption_budget(&network, "demo", "default", &[1; 4])]),
+        budgets: Ok(vec![budget::disruption_budget(&network, "demo", "default", 3)]),
         classes: Ok(vec![class("fast", true)]),
         hosts: Ok((0..4).map(|index| host(&format!("host-{index}"))).collect()),
         unknown_fields: Ok(Vec::new()),

@@ -1,5 +1,7 @@
 //! Collects what the owners need to restart a chain that has permanently lost a third of its power: the public keys of
 //! all nodes and the reports of the surviving nodes. Both are read from the volumes of a hibernated network.
+//!
+//! The keys on a restored volume can never sign again. They are set aside, and the node gets new ones.
 
 use std::{
     path::Path,
@@ -7,8 +9,8 @@ use std::{
 };
 
 use bizra_proto::{
-    ceremony::{Genesis, GenesisValidator, KeyReport},
-    exit::Termination,
+    ceremony::KeyReport,
+    exit::{ExitReason, Termination},
 };
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
@@ -16,7 +18,7 @@ use kube::{
     Api, Client, ResourceExt as _,
     api::{DeleteParams, LogParams, PostParams},
 };
-use serde_json::Value;
+use serde::Deserialize;
 
 use super::{
     ask::{networks, nodes_of},
@@ -32,21 +34,31 @@ use crate::{
     },
     resources::{
         genesis,
-        labels::Component,
+        labels::{self, Component},
         names, node as node_builder,
         platform::Platform,
-        pod::{Inputs, NODE_CONTAINER},
+        pod::{self, DatabaseAction, Inputs, NODE_CONTAINER, PodRepair},
         survey,
     },
 };
+
+const RESTORE_WARNING: &str = "\
+The volumes are restored copies, so blocks that were finalized after the backup are lost.
+Continue only if the original validators can never run again (docs/restore.md).
+
+";
 
 /// The result of reading a node's volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Surveyed {
     /// The node.
     pub name: String,
-    /// Last known voting power; 0 for a full node, and for a later node that has never reported its power.
+    /// The name under which it validates, which differs for a replacement node. Its key report has this name.
+    pub validator: String,
+    /// Its power in the new validator set; 0 for a full node.
     pub power: u64,
+    /// Whether it has the chain but not the key that voted on it, as a restored volume does.
+    pub is_restored: bool,
     /// The height that the node's report attests, or why there is no report.
     pub height: Result<u64, String>,
     /// Whether its key was reported.
@@ -57,10 +69,36 @@ pub struct Surveyed {
 struct SurveyOutput {
     key: Option<Box<KeyReport>>,
     report: Result<String, String>,
+    /// Whether the node rejected the keys on its volume.
+    is_refused: bool,
+}
+
+/// The fields of a node's report that the plugin reads.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Report {
+    height: u64,
+    public_key: String,
+    validators: Vec<ReportedValidator>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ReportedValidator {
+    name: String,
+    public_key: String,
+    power: u64,
+}
+
+/// What a survey pod does with keys that the node rejects.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RefusedKeys {
+    Keep,
+    Replace,
 }
 
 /// Reads the volumes of all nodes of a hibernated network into a new directory. The directory contains `genesis.json`,
-/// a key report `NODE.json` for each node, and `NODE.report.json` for each node that has the chain.
+/// a key report `NODE.json` for each node or its replacement, and `NODE.report.json` for each node that has the chain.
 pub async fn survey(
     client: &Client,
     (namespace, network): (&str, &str),
@@ -79,41 +117,69 @@ pub async fn survey(
     let folder = OutputDir::create(folder)?;
     let file = map.data.unwrap_or_default().remove(genesis::FILE).unwrap_or_default();
     folder.write(genesis::FILE, &file)?;
-    let founders = Genesis::parse(file.as_bytes()).map(|genesis| genesis.validators).unwrap_or_default();
 
-    let nodes: Vec<&BizraNode> = nodes_of(network, &nodes).collect();
+    // The volume of a replaced node is on a lost host, and its key has no power.
+    let nodes: Vec<&BizraNode> = nodes_of(network, &nodes).filter(|node| !quorum::is_replaced(node)).collect();
     let image = node_builder::settled_image(nodes.iter().copied()).unwrap_or_default();
-    // Start all pods at once, so that volumes that are provisioned now land on different hosts.
-    let output = join_all(nodes.iter().map(|node| read(client, network, node, &image, timeout))).await;
-    let mut surveyed = Vec::new();
-    for (node, output) in nodes.iter().zip(output) {
-        let name = node.name_any();
-        let output = match output {
-            Err(CommandError::Refused(why)) => SurveyOutput { key: None, report: Err(why) },
-            output => output?,
-        };
-        if let Some(key) = &output.key {
-            folder.write(&format!("{name}.json"), &serde_json::to_string_pretty(key).unwrap_or_default())?;
+    let read_node = async |node: &BizraNode| {
+        let mut output = read(client, network, node, &image, RefusedKeys::Keep, timeout).await;
+        if output.as_ref().is_ok_and(|output| output.is_refused) {
+            output = read(client, network, node, &image, RefusedKeys::Replace, timeout).await;
         }
-        let height = match output.report {
-            Ok(report) => {
-                folder.write(&format!("{name}.report.json"), &report)?;
-                let report: Value = serde_json::from_str(&report).unwrap_or_default();
-                report["height"].as_u64().ok_or_else(|| "its report cannot be parsed".to_owned())
-            }
-            Err(why) => Err(why),
-        };
-        let power = last_power(node, &founders);
-        surveyed.push(Surveyed { name, power, height, has_key: output.key.is_some() });
+        match output {
+            Err(CommandError::Refused(why)) => Ok(SurveyOutput { key: None, report: Err(why), is_refused: false }),
+            output => output,
+        }
+    };
+    // Start all pods at once, so that volumes that are provisioned now land on different hosts.
+    let outputs = join_all(nodes.iter().map(|node| read_node(node))).await;
+    let outputs = outputs.into_iter().collect::<Result<Vec<_>, _>>()?;
+    let surveyed = summarize(&nodes, &outputs);
+    for ((node, output), Surveyed { name, validator, .. }) in nodes.iter().zip(&outputs).zip(&surveyed) {
+        if let Some(key) = output.key.as_ref().filter(|_| serves(node, &nodes)) {
+            folder.write(&format!("{validator}.json"), &serde_json::to_string_pretty(key).unwrap_or_default())?;
+        }
+        if let Ok(report) = &output.report {
+            folder.write(&format!("{name}.report.json"), report)?;
+        }
     }
     Ok(surveyed)
 }
 
-/// The power in a node's status, or else in the genesis. A node that neither names must not become a validator.
-fn last_power(node: &BizraNode, founders: &[GenesisValidator]) -> u64 {
-    let reported = node.status.as_ref().and_then(|status| status.power.as_ref()?.parse().ok());
-    let of_genesis = || founders.iter().find(|validator| validator.name == node.name_any())?.power();
-    reported.or_else(of_genesis).unwrap_or(0)
+/// The name under which the chain knows a node.
+fn validator_name(node: &BizraNode) -> String {
+    pod::annotation(&node.metadata, labels::REPLACES).map_or_else(|| node.name_any(), str::to_owned)
+}
+
+/// True unless a newer node is taking over from this one.
+fn serves(node: &BizraNode, nodes: &[&BizraNode]) -> bool {
+    let rank = |node: &BizraNode| (validator_name(node) != node.name_any(), node.creation_timestamp(), node.name_any());
+    !nodes.iter().any(|other| validator_name(other) == validator_name(node) && rank(other) > rank(node))
+}
+
+/// Evaluates the nodes' outputs. Powers come from the highest report, because restored objects have no status.
+fn summarize(nodes: &[&BizraNode], outputs: &[SurveyOutput]) -> Vec<Surveyed> {
+    let parse = |output: &SurveyOutput| {
+        let report = output.report.as_ref().map_err(Clone::clone)?;
+        serde_json::from_str::<Report>(report).map_err(|_| "its report cannot be parsed".to_owned())
+    };
+    let reports: Vec<Result<Report, String>> = outputs.iter().map(parse).collect();
+    let best = reports.iter().flatten().max_by_key(|report| report.height);
+    let summary = |((node, output), report): ((&&BizraNode, &SurveyOutput), &Result<Report, String>)| {
+        let validator = validator_name(node);
+        let member = best.and_then(|best| best.validators.iter().find(|member| member.name == validator));
+        let member = member.filter(|_| serves(node, nodes));
+        let has_other_key = |(member, report): (&ReportedValidator, &Report)| member.public_key != report.public_key;
+        Surveyed {
+            name: node.name_any(),
+            validator,
+            power: member.map_or(0, |member| member.power),
+            is_restored: member.zip(report.as_ref().ok()).is_some_and(has_other_key),
+            height: report.as_ref().map(|report| report.height).map_err(Clone::clone),
+            has_key: output.key.is_some(),
+        }
+    };
+    nodes.iter().zip(outputs).zip(&reports).map(summary).collect()
 }
 
 /// Runs a pod that reads the volume of a node, then deletes the pod.
@@ -122,6 +188,7 @@ async fn read(
     network: &Network,
     node: &BizraNode,
     image: &ImageSpec,
+    refused_keys: RefusedKeys,
     timeout: Duration,
 ) -> Result<SurveyOutput, CommandError> {
     let (namespace, name) = (node.namespace().unwrap_or_default(), node.name_any());
@@ -149,6 +216,7 @@ async fn read(
     .await?;
 
     let image = node_builder::complete_image(&node.spec.template.image, image);
+    let (order, replaces_keys) = (format!("recover-{volume_id}"), refused_keys == RefusedKeys::Replace);
     let build = |gives_ids| {
         let inputs = Inputs {
             namespace: &namespace,
@@ -159,9 +227,15 @@ async fn read(
             component: if quorum::is_full_node(node) { Component::FullNode } else { Component::Validator },
             history: None,
             traces: None,
-            restarts: &[],
+            // The documents of earlier restarts are set aside with the keys, so they are applied again.
+            restarts: if replaces_keys { &network.spec.restarts } else { &[] },
             platform: Platform { gives_ids, ..Platform::default() },
-            repair: None,
+            repair: replaces_keys.then_some(PodRepair {
+                replaces: &order,
+                database: DatabaseAction::Keep,
+                replaces_keys,
+                keeps_history: true,
+            }),
         };
         survey::pod(node, &name, &inputs).map_err(|error| CommandError::Refused(error.to_string()))
     };
@@ -200,15 +274,19 @@ async fn wait_for_output(
         KeyReading::Reported(report) => Some(report),
         KeyReading::Absent | KeyReading::Invalid(_) => None,
     };
-    if let Some(why) = refusal(&pod) {
-        return Ok(SurveyOutput { key, report: Err(why) });
+    if let Some((reason, why)) = refusal(&pod) {
+        return Ok(SurveyOutput {
+            key,
+            report: Err(why),
+            is_refused: reason == Some(ExitReason::SigningRecordRefused),
+        });
     }
     let node = LogParams { container: Some(NODE_CONTAINER.to_owned()), ..LogParams::default() };
-    Ok(SurveyOutput { key, report: Ok(pods.logs(name, &node).await?) })
+    Ok(SurveyOutput { key, report: Ok(pods.logs(name, &node).await?), is_refused: false })
 }
 
-/// The error message of the first failed container.
-fn refusal(pod: &Pod) -> Option<String> {
+/// The exit reason and the error message of the first failed container.
+fn refusal(pod: &Pod) -> Option<(Option<ExitReason>, String)> {
     let status = pod.status.as_ref()?;
     let mut containers =
         status.init_container_statuses.iter().flatten().chain(status.container_statuses.iter().flatten());
@@ -216,23 +294,31 @@ fn refusal(pod: &Pod) -> Option<String> {
         .find_map(|container| container.state.as_ref()?.terminated.as_ref().filter(|ended| ended.exit_code != 0))?;
     let message = failed.message.clone().unwrap_or_default();
     let parsed = serde_json::from_str::<Termination>(&message).map(|termination| termination.message);
-    Some(parsed.unwrap_or(message))
+    Some((ExitReason::from_code(failed.exit_code), parsed.unwrap_or(message)))
 }
 
 /// Formats each node's result and the command to run next.
 pub fn show(folder: &Path, surveyed: &[Surveyed]) -> String {
     let line = |node: &Surveyed| match &node.height {
+        Ok(height) if node.is_restored => format!("{}: height {height}, with new keys\n", node.name),
         Ok(height) => format!("{}: height {height}\n", node.name),
         Err(why) => format!("{}: no report: {why}\n", node.name),
     };
     let folder = folder.display();
     let draft = format!("bizra-node recover draft --genesis {folder}/{} --out {folder}/restart.json", genesis::FILE);
     let validators = surveyed.iter().filter(|node| node.power > 0 && node.has_key);
-    let validators = validators.map(|node| format!("--validator {folder}/{}.json:{}", node.name, node.power));
+    let validators = validators.map(|node| format!("--validator {folder}/{}.json:{}", node.validator, node.power));
     let reports = surveyed.iter().filter(|node| node.height.is_ok());
     let reports = reports.map(|node| format!("{folder}/{}.report.json", node.name));
-    let command: Vec<String> = [draft].into_iter().chain(validators).chain(reports).collect();
-    format!("{}\n{}\n", surveyed.iter().map(line).collect::<String>(), command.join(" \\\n  "))
+    let power = |is_counted: &dyn Fn(&&Surveyed) -> bool| -> u128 {
+        surveyed.iter().filter(is_counted).map(|node| u128::from(node.power)).sum()
+    };
+    let is_restore = surveyed.iter().any(|node| node.is_restored)
+        && power(&|node| node.height.is_ok() && !node.is_restored) * 3 < power(&|_| true);
+    let flag = is_restore.then(|| "--may-lose-finality".to_owned());
+    let command: Vec<String> = [draft].into_iter().chain(flag).chain(validators).chain(reports).collect();
+    let warning = if is_restore { RESTORE_WARNING } else { "" };
+    format!("{}\n{warning}{}\n", surveyed.iter().map(line).collect::<String>(), command.join(" \\\n  "))
 }
 
 #[cfg(test)]
@@ -240,14 +326,34 @@ mod tests {
     use super::*;
     use crate::controllers::fixtures;
 
+    /// Surveys `demo-v0`, its replacement and `demo-v1`. The chain has registered the keys `a` and `b`.
+    fn command(keys: [&str; 3]) -> String {
+        let mut replacement = fixtures::node(0);
+        replacement.metadata.name = Some("demo-v0-r1".to_owned());
+        replacement.annotations_mut().insert(labels::REPLACES.to_owned(), "demo-v0".to_owned());
+        let validators = serde_json::json!([
+            {"name": "demo-v0", "publicKey": "a", "power": 3}, {"name": "demo-v1", "publicKey": "b", "power": 2},
+        ]);
+        let outputs = keys.map(|key| SurveyOutput {
+            key: Some(Box::new(fixtures::report(1, "demo-1", None))),
+            report: Ok(serde_json::json!({"height": 9, "publicKey": key, "validators": validators}).to_string()),
+            is_refused: false,
+        });
+        show(Path::new("d"), &summarize(&[&fixtures::node(0), &replacement, &fixtures::node(1)], &outputs))
+    }
+
     #[test]
-    fn a_node_that_never_reported_its_power_has_that_of_the_genesis_or_none() {
-        let mut founders = fixtures::genesis(&[fixtures::report(1, "demo-1", None)]).validators;
-        founders[0].power = "7".to_owned();
-        assert_eq!(last_power(&fixtures::node(0), &founders), 7);
-        assert_eq!(last_power(&fixtures::node(4), &founders), 0);
-        let mut departed = fixtures::node(0);
-        departed.status.get_or_insert_default().power = Some("0".to_owned());
-        assert_eq!(last_power(&departed, &founders), 0);
+    fn each_validator_is_drafted_once_with_the_name_and_power_that_the_chain_knows() {
+        let command = command(["retired", "a", "b"]);
+        let validators: Vec<&str> = command.lines().filter_map(|line| line.split("--validator ").nth(1)).collect();
+        assert_eq!(validators, ["d/demo-v0.json:3 \\", "d/demo-v1.json:2 \\"]);
+        assert!(command.contains("d/demo-v0-r1.report.json") && !command.contains("--may-lose-finality"), "{command}");
+    }
+
+    #[test]
+    fn restored_volumes_are_drafted_with_a_warning_unless_a_third_of_the_power_survives() {
+        assert!(!command(["x", "y", "b"]).contains("--may-lose-finality"));
+        let command = command(["x", "y", "z"]);
+        assert!(command.contains("--may-lose-finality") && command.contains(RESTORE_WARNING), "{command}");
     }
 }

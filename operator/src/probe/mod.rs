@@ -322,7 +322,13 @@ impl Probes {
         self.chain(network_uid).map(|chain| chain.resume_point())
     }
 
-    fn chain(&self, network_uid: &str) -> Option<Arc<Chain>> {
+    /// The latest proven validator set of this network's chain.
+    pub fn validators(&self, network_uid: &str) -> Option<Arc<Validators>> {
+        self.chain(network_uid)?.validators()
+    }
+
+    /// This network's chain, once [`Self::begin`] has registered it.
+    pub fn chain(&self, network_uid: &str) -> Option<Arc<Chain>> {
         self.chains.lock().unwrap_or_else(PoisonError::into_inner).get(network_uid).cloned()
     }
 

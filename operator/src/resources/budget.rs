@@ -16,13 +16,12 @@ use crate::{
     planted::{self, Bug},
 };
 
-/// The number of validators that must stay available: all except as many of the most powerful as together hold less
-/// than a third of the power.
-pub fn min_available_validators(powers: &[u64]) -> i32 {
-    let total: u128 = powers.iter().copied().map(u128::from).sum();
+/// The number of pods with these powers that must stay available: all except as many of the most powerful as leave more
+/// than two thirds of the `total` power.
+pub fn min_available_validators(powers: &[u64], total: u128) -> i32 {
     let mut largest_first = powers.to_vec();
     largest_first.sort_unstable_by(|left, right| right.cmp(left));
-    let mut gone: u128 = 0;
+    let mut gone = total.saturating_sub(powers.iter().copied().map(u128::from).sum());
     let expendable = largest_first
         .iter()
         .take_while(|&&power| {
@@ -34,7 +33,7 @@ pub fn min_available_validators(powers: &[u64]) -> i32 {
 }
 
 /// The budget of validators.
-pub fn disruption_budget(network: &Network, name: &str, namespace: &str, powers: &[u64]) -> PodDisruptionBudget {
+pub fn disruption_budget(network: &Network, name: &str, namespace: &str, least: i32) -> PodDisruptionBudget {
     let selector = labels::component_selector(name, labels::Component::Validator);
     PodDisruptionBudget {
         metadata: ObjectMeta {
@@ -44,7 +43,7 @@ pub fn disruption_budget(network: &Network, name: &str, namespace: &str, powers:
             owner_references: (!planted::is(Bug::BudgetUnowned)).then(|| vec![controlled_by(network)]),
             ..ObjectMeta::default()
         },
-        spec: Some(spec(selector, min_available_validators(powers))),
+        spec: Some(spec(selector, least)),
         status: None,
     }
 }
@@ -88,13 +87,21 @@ mod tests {
 
     #[test]
     fn evictable_validators_hold_less_than_a_third() {
-        assert_eq!(min_available_validators(&[1; 4]), 3);
-        assert_eq!(min_available_validators(&[1; 6]), 5);
-        assert_eq!(min_available_validators(&[1; 7]), 5);
-        assert_eq!(min_available_validators(&[1; 31]), 21);
+        assert_eq!(min_available_validators(&[1; 4], 4), 3);
+        assert_eq!(min_available_validators(&[1; 6], 6), 5);
+        assert_eq!(min_available_validators(&[1; 7], 7), 5);
+        assert_eq!(min_available_validators(&[1; 31], 31), 21);
         // One holder of a third blocks drains.
-        assert_eq!(min_available_validators(&[2, 1, 1, 1]), 4);
-        assert_eq!(min_available_validators(&[1; 3]), 3);
-        assert_eq!(min_available_validators(&[]), 0);
+        assert_eq!(min_available_validators(&[2, 1, 1, 1], 5), 4);
+        assert_eq!(min_available_validators(&[1; 3], 3), 3);
+        assert_eq!(min_available_validators(&[], 0), 0);
+    }
+
+    #[test]
+    fn a_pod_without_power_makes_up_for_no_other() {
+        // A replacement beside the original, and a new key in place of a lost one.
+        assert_eq!(min_available_validators(&[1, 1, 1, 1, 0], 4), 4);
+        assert_eq!(min_available_validators(&[1, 1, 1, 1, 0], 5), 5);
+        assert_eq!(min_available_validators(&[1, 1, 1, 1, 1, 1, 0], 7), 6);
     }
 }

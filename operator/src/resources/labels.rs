@@ -50,6 +50,10 @@ pub const DOCUMENTS: &str = "bizra.io/documents";
 pub const REPAIR: &str = "bizra.io/repair";
 /// Annotation of a `BizraNode`: the node that it replaces because that node's host was lost.
 pub const REPLACES: &str = "bizra.io/replaces";
+/// Annotation of a PVC: the Validator that it serves or served.
+pub const VALIDATOR: &str = "bizra.io/validator";
+/// Annotation of a PVC: what it is to that Validator. One of `current`, `replacement` and `retired`.
+pub const VOLUME_ROLE: &str = "bizra.io/volume-role";
 /// Annotation of a PVC: the time of the last automatic expansion.
 pub const GROWN_AT: &str = "bizra.io/grown-at";
 /// Annotation of a PVC: the size that the operator last requested.

@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::{Container, EnvVar, Pod};
 
 use super::{
     config_map,
-    pod::{self, CONFIG_DIR, Inputs, KEY_CONTAINER, NODE_CONTAINER},
+    pod::{self, CONFIG_DIR, Inputs, KEY_CONTAINER, NODE_CONTAINER, RESTART_CONTAINER},
 };
 use crate::api::BizraNode;
 
@@ -21,7 +21,8 @@ pub fn pod(owner: &BizraNode, node: &str, inputs: &Inputs<'_>) -> Result<Pod, se
     let Some(spec) = &mut pod.spec else { return Ok(pod) };
     // A volume without keys gets new ones, as in the pod of a new node.
     spec.init_containers.iter_mut().flatten().for_each(quiet);
-    spec.init_containers.get_or_insert_default().retain(|container| container.name == KEY_CONTAINER);
+    let is_needed = |name: &str| name == KEY_CONTAINER || name.starts_with(RESTART_CONTAINER);
+    spec.init_containers.get_or_insert_default().retain(|container| is_needed(&container.name));
     spec.containers.retain(|container| container.name == NODE_CONTAINER);
     for container in &mut spec.containers {
         let config = format!("{CONFIG_DIR}/{}", config_map::FILE);

@@ -3,7 +3,7 @@
 
 use std::fmt::Debug;
 
-use k8s_openapi::{api::core::v1::Pod, serde::de::DeserializeOwned};
+use k8s_openapi::{api::core::v1::Pod, apimachinery::pkg::apis::meta::v1::OwnerReference, serde::de::DeserializeOwned};
 use kube::{
     Api, Client, Resource, ResourceExt,
     api::{ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions, PropagationPolicy},
@@ -168,6 +168,11 @@ impl Write {
         target.kind() == "PersistentVolumeClaim" && patch.pointer("/spec/resources/requests/storage").is_some()
     }
 
+    /// True if the write gives an object a new owner.
+    pub fn adopts(&self) -> bool {
+        matches!(self, Self::Merge { patch, .. } if patch.pointer("/metadata/ownerReferences").is_some())
+    }
+
     /// True for a deletion or an eviction.
     pub fn removes(&self) -> bool {
         matches!(self, Self::Delete { .. } | Self::Evict { .. })
@@ -196,6 +201,22 @@ impl Write {
     /// Patches a pod. Only the UID is a precondition, because the kubelet updates the status constantly.
     pub fn merge_pod(pod: &Pod, patch: Value) -> Self {
         Self::Merge { target: Target::of(pod), patch, uid: pod.uid().unwrap_or_default(), resource_version: None }
+    }
+
+    /// Adds an owner to `object` as it was observed. The tool that restored the object manages its fields, so an apply
+    /// could never remove one. The write therefore resets the field managers, and removes the stamp so that the next
+    /// apply claims the fields.
+    pub fn adopt<K: Resource<DynamicType = ()>>(object: &K, owner: OwnerReference) -> Self {
+        let others = object.owner_references().iter().filter(|other| other.uid != owner.uid).cloned();
+        let mut owners: Vec<OwnerReference> = others.collect();
+        owners.push(owner);
+        let manager = json!({
+            "manager": labels::MANAGER, "operation": "Apply", "apiVersion": K::api_version(&()), "fieldsType": "FieldsV1",
+            "fieldsV1": {"f:metadata": {"f:labels": {format!("f:{}", labels::MANAGED_BY): {}}}},
+        });
+        let metadata =
+            json!({"ownerReferences": owners, "managedFields": [manager], "annotations": {labels::APPLIED: null}});
+        Self::merge(object, json!({"metadata": metadata}))
     }
 
     /// Patches `object` as it was observed.

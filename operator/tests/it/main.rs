@@ -25,6 +25,7 @@ mod plugin;
 mod policy;
 mod pool;
 mod projections;
+mod recovery;
 mod retention;
 mod rotation;
 mod scoped;

@@ -37,6 +37,12 @@ fn plans_for(bug: Bug) -> &'static [&'static str] {
         Bug::ServiceOnce => &["network-services/calm"],
         Bug::HibernationTold => &["network-hibernation/refused/delete:pods"],
         Bug::LossUnnoticed => &["network-pod-loss/calm"],
+        // The model check detects these.
+        Bug::OutageIgnored
+        | Bug::SlowStartUpdated
+        | Bug::PowerlessCounted
+        | Bug::VolumesUnread
+        | Bug::OrphansRefused => &[],
     }
 }
 
@@ -56,6 +62,7 @@ pub async fn hunt(names: &[String], jobs: usize) -> bool {
     let bugs: Vec<Bug> = Bug::ALL
         .iter()
         .copied()
+        .filter(|bug| !plans_for(*bug).is_empty())
         .filter(|bug| names.is_empty() || names.iter().any(|name| name == bug.name()))
         .collect();
     let begins = bugs.iter().flat_map(|bug| plans_for(*bug));

@@ -48,7 +48,7 @@ fn destroy(devnet: &Devnet, node: usize) {
 }
 
 /// Runs `init-key` for a node and returns the path of the key report that the kubelet would read.
-fn key_report(devnet: &Devnet, node: usize) -> String {
+fn key_report(devnet: &Devnet, node: usize, more: &[&str]) -> String {
     let configuration = devnet.configuration(node);
     let report = devnet.path(&format!("v{node}.json"));
     let data = devnet.path(&format!("v{node}"));
@@ -64,7 +64,7 @@ fn key_report(devnet: &Devnet, node: usize) -> String {
         "--volume-id",
         &configuration.volume_id,
     ]);
-    assert!(init.env("BIZRA_TERMINATION_LOG", &report).stderr(Stdio::null()).status().unwrap().success());
+    assert!(init.args(more).env("BIZRA_TERMINATION_LOG", &report).stderr(Stdio::null()).status().unwrap().success());
     report
 }
 
@@ -181,7 +181,7 @@ fn owners_restart_a_chain_after_half_of_its_validators_are_destroyed() {
         run(&["recover", "report", "--config", &config, "--out", &out]).unwrap();
         assert!(before == fs::read(devnet.path(&format!("v{node}/signer/record"))).unwrap());
     }
-    (0..4).for_each(|node| drop(key_report(&devnet, node)));
+    (0..4).for_each(|node| drop(key_report(&devnet, node, &[])));
     let drafted = recovery.draft(&["report-v0.json", "report-v1.json"], "restart.json", &[]).unwrap();
     assert!(!drafted.contains("MAY LOSE"), "{drafted}");
     let document = read(&devnet.path("restart.json"));
@@ -308,5 +308,59 @@ fn owners_restart_a_chain_after_half_of_its_validators_are_destroyed() {
         let (data, genesis) = (devnet.path(&format!("v{node}")), devnet.path("genesis.json"));
         let report = process::json(&["verify", "--data-dir", &data, "--genesis", &genesis]);
         assert!(report["blocks"].as_u64().unwrap() >= went_on, "{report}");
+    }
+}
+
+/// Follows `docs/restore.md` twice, so that the second restore is of a chain that has been restarted before.
+#[test]
+#[ignore = "runs a chain three times; make test-all runs it"]
+fn owners_restore_a_chain_whose_volumes_all_have_new_ids() {
+    let mut devnet = Devnet::make(4, &["--accounts", "10", "--epoch-blocks", "32"]);
+    (0..4).for_each(|node| {
+        fs::copy(devnet.path(&format!("v{node}/owner.key")), devnet.path(&format!("owner-{node}.key"))).unwrap();
+        devnet.run(node);
+    });
+    let mut documents: Vec<String> = Vec::new();
+    let mut height = 0;
+    for round in ["first", "second"] {
+        height = devnet.wait_height(0, height + 5);
+        let hash = hash_at(&devnet, 0, height);
+        (0..4).for_each(|node| devnet.stop(node));
+        let recovery = Recovery { devnet: &devnet, genesis: devnet.path("genesis.json") };
+        let reports: Vec<String> = (0..4).map(|node| format!("{round}-v{node}.json")).collect();
+        for (node, report) in reports.iter().enumerate() {
+            let (config, volume_id) = (devnet.configuration_file(node), devnet.configuration(node).volume_id);
+            let text = fs::read_to_string(&config).unwrap();
+            fs::write(&config, text.replace(&volume_id, &format!("{volume_id}-{round}"))).unwrap();
+            let refused = String::from_utf8(devnet.node(node).output().unwrap().stderr).unwrap();
+            assert!(refused.contains("keep this volume") && refused.contains("docs/restore.md"), "{refused}");
+            let write_report =
+                || run(&["recover", "report", "--config", &config, "--out", &devnet.path(report)]).unwrap();
+            // By hand the report comes first. `kubectl bizra recover` replaces the keys first.
+            if node < 2 {
+                write_report();
+            }
+            key_report(&devnet, node, &["--replace-refused", round]);
+            for document in &documents {
+                recovery.apply(document, &format!("v{node}")).unwrap();
+            }
+            if node >= 2 {
+                write_report();
+            }
+        }
+        let (reports, document) = (reports.iter().map(String::as_str).collect::<Vec<_>>(), format!("{round}.json"));
+        assert!(recovery.draft(&reports, &document, &[]).unwrap_err().contains("--may-lose-finality"));
+        recovery.draft(&reports, &document, &["--may-lose-finality"]).unwrap();
+        (0..3).for_each(|owner| drop(recovery.sign(&document, owner).unwrap()));
+        (0..4).for_each(|node| drop(recovery.apply(&document, &format!("v{node}")).unwrap()));
+        certify(&devnet, &[("v0", "v0", "v0"), ("v1", "v1", "v1"), ("v2", "v2", "v2"), ("v3", "v3", "v3")]);
+        let restart = read(&devnet.path(&document))["height"].as_u64().unwrap();
+        documents.push(document);
+        (0..4).for_each(|node| devnet.run(node));
+        for node in 0..4 {
+            devnet.wait_height(node, restart + 3);
+            assert_eq!(hash_at(&devnet, node, height), hash, "v{node} after the {round} restore");
+        }
+        height = restart;
     }
 }

@@ -24,7 +24,7 @@ use crate::{
     domain::{
         conditions::{Reason, is_true},
         key_report::{self, KeyReading},
-        ownership::{Ownership, ownership},
+        ownership::{Ownership, adopting, adoption, is_orphan, ownership},
         quorum::{self, VotingState},
     },
     planted::{self, Bug},
@@ -117,7 +117,7 @@ impl Plan {
             Write::Create(manifest) => manifest.target.kind() == "PersistentVolumeClaim",
             write => write.grows_a_volume(),
         };
-        self.steps.iter().any(|step| step.write.removes() || is_of_volume(&step.write))
+        self.steps.iter().any(|step| step.write.removes() || step.write.adopts() || is_of_volume(&step.write))
             || self.eviction.as_ref().is_some_and(|(_, authorization)| *authorization != Authorization::Missing)
             || self.healing.repair.as_ref() != known
             || (known.is_some() && !self.steps.is_empty())
@@ -190,6 +190,9 @@ impl Planner<'_> {
             self.plan.blocker = Some(Blocker::Stalled(reason));
             return Ok(());
         }
+        if self.adopt() {
+            return Ok(());
+        }
         if let Some(successor) = self.observed.replaced_by.clone() {
             self.retire_replaced(&successor);
             return Ok(());
@@ -209,6 +212,19 @@ impl Planner<'_> {
 
     fn step(&mut self, write: Write, event: Option<Reason>) {
         self.plan.steps.push(Step { write, event });
+    }
+
+    /// Adopts the node's configuration and pod if they have lost their owner. Returns false if neither has.
+    fn adopt(&mut self) -> bool {
+        let mut identity = labels::of_node(&self.node.spec.network_ref.name, &self.name);
+        let config = self.observed.config.as_ref().and_then(|config| adoption(config, self.node, &identity));
+        identity.extend(self.node.labels().get_key_value(labels::POOL).map(|(key, pool)| (key.clone(), pool.clone())));
+        let pod = self.observed.pod.as_ref().and_then(|pod| adoption(pod, self.node, &identity));
+        for (write, event) in config.into_iter().chain(pod) {
+            self.step(write, Some(event));
+            self.plan.blocker = Some(Blocker::Waiting(adopting()));
+        }
+        self.plan.blocker.is_some()
     }
 
     /// The chain ID from the Network or, if that is missing, from the PVC. A node without a Network keeps running
@@ -236,7 +252,7 @@ impl Planner<'_> {
         };
         let waiting = self.plan.steps.len() + usize::from(self.plan.eviction.is_some());
         let message =
-            format!("{source} is Paused: the operator makes no changes to this node; pending changes: {waiting}");
+            format!("{source} is Paused: the operator makes no changes to this node; changes that wait: {waiting}");
         self.plan.suspension = Some(Suspension::Paused(Reason::new("Paused", message)));
         self.plan.steps.clear();
         self.plan.eviction = None;
@@ -290,12 +306,14 @@ impl Planner<'_> {
         self.observed.network.as_ref().is_some_and(|network| network.metadata.deletion_timestamp.is_some())
     }
 
-    /// True if the node is one of the Network's own validators.
+    /// True if the node is one of the Network's own validators, or is about to be adopted as one.
     fn is_of_network(&self) -> bool {
-        self.observed.network.as_ref().map_or_else(
-            || pod::label(&self.node.metadata, labels::COMPONENT) == Some(Component::Validator.label()),
-            |network| ownership(&self.node.metadata, network) == Ownership::Ours,
-        )
+        let metadata = &self.node.metadata;
+        let is_labeled = pod::label(metadata, labels::COMPONENT) == Some(Component::Validator.label());
+        self.observed.network.as_ref().map_or(is_labeled, |network| {
+            ownership(metadata, network) == Ownership::Ours
+                || (is_labeled && is_orphan(metadata, &labels::of_node(&network.name_any(), &self.name)))
+        })
     }
 
     /// The component that the pod is built as. A replacement validator also avoids the other validators' hosts.

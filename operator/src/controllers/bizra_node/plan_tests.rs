@@ -261,6 +261,8 @@ fn foreign_objects_are_left_alone() {
 
     let mut observed = settled();
     observed.pod.as_mut().unwrap().metadata.owner_references = None;
+    assert_eq!(targets(&plan_of(&observed)), ["patch Pod default/demo-v0"], "its own pod is adopted");
+    observed.pod.as_mut().unwrap().metadata.labels = None;
     assert_eq!(blocker(&plan_of(&observed)), "NameTaken");
     let mut observed = settled();
     observed.pod.as_mut().unwrap().metadata.owner_references.as_mut().unwrap()[0].uid = "node-before".to_owned();
@@ -319,7 +321,7 @@ fn a_paused_node_is_evaluated_but_not_changed() {
     let plan_ = plan(&paused, &observed, &default_image()).unwrap();
     assert_eq!((targets(&plan_), plan_.up_to_date, &plan_.eviction), (Vec::new(), Some(false), &None));
     let Some(Suspension::Paused(reason)) = plan_.suspension else { panic!("not paused") };
-    assert!(reason.message.ends_with("pending changes: 1"), "{}", reason.message);
+    assert!(reason.message.ends_with("changes that wait: 1"), "{}", reason.message);
     // A paused Network also pauses the node, but only if it controls the node.
     observed.pod = None;
     observed.network.as_mut().unwrap().spec.reconciliation = Reconciliation::Paused;
@@ -393,7 +395,7 @@ fn a_validator_lists_full_nodes_as_peers_without_restarting() {
 #[test]
 fn a_full_node_lists_validators_and_waits_for_a_peer_slot() {
     let mut follower = node(0);
-    follower.metadata.owner_references = None;
+    (follower.metadata.owner_references, follower.metadata.labels) = (None, None);
     let mut observed = node_observed();
     observed.claim = Some(claim_of(0));
     let mut followers: Vec<String> = (1..PEERS_MAX - 4).map(|number| format!("reader-{number}")).collect();
@@ -461,7 +463,7 @@ fn a_node_that_rejects_transactions_for_lack_of_space_is_reported_with_the_remed
 fn the_budget_label_follows_the_nodes_voting_power() {
     let full = |power: Option<&str>| {
         let mut node = node(0);
-        node.metadata.owner_references = None;
+        (node.metadata.owner_references, node.metadata.labels) = (None, None);
         node.status = Some(BizraNodeStatus { power: power.map(str::to_owned), ..BizraNodeStatus::default() });
         node
     };
@@ -492,7 +494,7 @@ fn the_budget_label_follows_the_nodes_voting_power() {
 #[test]
 fn only_a_voting_node_lists_all_other_voting_nodes() {
     let mut joined = node(0);
-    joined.metadata.owner_references = None;
+    (joined.metadata.owner_references, joined.metadata.labels) = (None, None);
     let mut observed = node_observed();
     observed.claim = Some(claim_of(0));
     let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
@@ -704,7 +706,7 @@ fn a_rotated_key_is_as_valid_as_a_genesis_key() {
 #[test]
 fn a_full_node_gets_its_volume_once_the_genesis_exists() {
     let (mut follower, mut observed) = (node(7), node_observed());
-    follower.metadata.owner_references = None;
+    (follower.metadata.owner_references, follower.metadata.labels) = (None, None);
     let early = plan(&follower, &observed, &default_image()).unwrap();
     assert_eq!((early.steps.len(), blocker(&early)), (0, "WaitingForGenesis"));
     observed.genesis = Some(genesis_map(&(1..=4).map(|seed| report(seed, "demo-1", None)).collect::<Vec<_>>()));

@@ -11,10 +11,11 @@ use stateright::{Checker as _, HasDiscoveries, Model, Property};
 use super::{
     shipped::{Guard, PlannedEviction, Production},
     world::{
-        Core, Eviction, FaultBudget, Granted, Image, Liveness, NODES, NetworkObject, NodeObject, NodeWork, Paused,
-        PodRef, RolloutStatus, Violation, World,
+        Core, Eviction, FaultBudget, Granted, Image, Liveness, NODES, NetworkObject, NodeObject, NodeWork, Outage,
+        Paused, PodRef, RolloutStatus, Violation, World,
     },
 };
+use crate::planted::Bug;
 
 /// Number of rounds after which a state that still changes is considered not to converge. A rollout to four nodes takes
 /// about 40.
@@ -53,6 +54,7 @@ pub(super) enum Action {
     /// A node falls out of sync. The flag says whether the poller and the readiness probe have noticed.
     FallBehind(usize, bool),
     Die(usize),
+    Outage(Outage),
 }
 
 /// The final state once no more faults occur.
@@ -81,6 +83,10 @@ pub(super) struct Bounds {
     pub faulty_nodes: Vec<usize>,
     /// Safeguards that are disabled.
     pub without: Vec<Guard>,
+    /// An outage that may occur once.
+    pub outage: Option<Outage>,
+    /// A bug to inject into the production code.
+    pub bug: Option<Bug>,
 }
 
 /// The result of an exploration.
@@ -113,7 +119,7 @@ struct Exploration {
 
 impl Exploration {
     fn new(bounds: Bounds) -> Self {
-        let shipped = Production::new(bounds.powers, &bounds.without);
+        let shipped = Production::new(bounds.powers, &bounds.without, bounds.bug);
         Self { bounds, shipped, settled: Mutex::default(), quiet: Mutex::default() }
     }
 
@@ -210,7 +216,7 @@ impl Exploration {
         if stop == Some(Stop::Before(1)) {
             return world.pause(Paused::Node { node: target.0, ours: target.1, work: NodeWork::CheckQuorum(*permit) });
         }
-        let Core { network, nodes, pods } = &world.core;
+        let Core { network, nodes, pods, .. } = &world.core;
         let safe = self.shipped.quorum_votes(pods, Some(target.0));
         if !self.shipped.has(Guard::Repoll) || self.shipped.may_stop(network, permit, nodes, pods) {
             let eviction = Eviction { permitted: true, safe, pod: permit.pod, unchanged: None };
@@ -307,7 +313,7 @@ impl Exploration {
     }
 
     fn classify_stable(&self, core: &Core) -> Outcome {
-        let Core { network, nodes, pods } = core;
+        let Core { network, nodes, pods, .. } = core;
         let is_converged = |node: usize| {
             nodes[node].is_some_and(|node| node.image == network.spec)
                 && pods[node].is_some_and(|pod| pod.image == network.spec && pod.ours && pod.votes())
@@ -338,7 +344,8 @@ impl Exploration {
             Action::Network(stop) => self.network(&mut next, stop),
             Action::Node(node, stop) => self.node(&mut next, node, stop),
             Action::Resume(number) => self.resume(&mut next, number),
-            Action::Advance(node) => next.advance(node),
+            Action::Advance(node) => next.advance(node, self.shipped.quorum_runs(&world.core.pods)),
+            Action::Outage(outage) => next.begin_outage(outage),
             Action::Poll(node) => next.poll(node),
             Action::Collect(node) => next.collect(node),
             Action::Tick => next.tick(),
@@ -366,7 +373,7 @@ impl Exploration {
 
     /// Adds the points at which pausing an operator can have an effect.
     fn stops(&self, world: &World, actions: &mut Vec<Action>) {
-        let Core { network, nodes, pods } = &world.core;
+        let Core { network, nodes, pods, .. } = &world.core;
         actions.push(Action::Network(Some(Stop::Reading)));
         let plan = self.shipped.plan_network(network, nodes, pods);
         if !plan.templates.is_empty() || plan.rollout != network.rollout {
@@ -412,6 +419,7 @@ impl Model for Exploration {
             actions.extend(self.bounds.images.iter().copied().map(Action::EditSpec));
         }
         actions.push(Action::TakePermit);
+        actions.extend(self.bounds.outage.filter(|_| world.core.outage.is_none()).map(Action::Outage));
         for node in self.bounds.faulty_nodes.iter().copied() {
             actions.extend([Action::DeletePod(node), Action::DeleteNode(node), Action::Die(node)]);
             actions.extend([true, false].map(|is_seen| Action::FallBehind(node, is_seen)));
@@ -436,6 +444,12 @@ impl Model for Exploration {
                 let outcome = exploration.settle(&world.core);
                 may_stop || !matches!(outcome, Outcome::Stalled(reason) if reason != "WouldBreakQuorum")
             }),
+            Property::always(ONE_TRIAL, |_, world: &World| {
+                let Core { network, nodes, outage, .. } = &world.core;
+                let is_tested = network.spec == Image::First || network.rollout.good == Some(network.spec);
+                let updated = nodes.iter().flatten().filter(|node| node.image == network.spec).count();
+                *outage != Some(Outage::Wake) || is_tested || updated <= 1
+            }),
             Property::sometimes("a change reaches every node", |_, world: &World| {
                 world.core.pods.iter().all(|pod| pod.is_some_and(|pod| pod.image != Image::First && pod.votes()))
             }),
@@ -456,8 +470,9 @@ pub(super) const PERMITTED: &str = "a node that may vote is never evicted withou
 pub(super) const CONVERGES: &str =
     "once faults stop, the network converges to its spec, or stalls with a reason and a quorum";
 pub(super) const NO_NEEDLESS_STOP: &str = "a working rollout is not stopped";
+pub(super) const ONE_TRIAL: &str = "of the nodes that are only slow to start, at most one gets an untested image";
 
-const PROPERTIES: [&str; 5] = [QUORUM, ONE_AT_A_TIME, PERMITTED, CONVERGES, NO_NEEDLESS_STOP];
+const PROPERTIES: [&str; 6] = [QUORUM, ONE_AT_A_TIME, PERMITTED, CONVERGES, NO_NEEDLESS_STOP, ONE_TRIAL];
 
 /// Explores all states within `bounds`, breadth first on `jobs` threads, until `limit` elapses or a property is
 /// violated.

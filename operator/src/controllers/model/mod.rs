@@ -13,6 +13,7 @@
 //!   covers a crash between two writes, a plan from a stale or inconsistent observation, and a paused leader.
 //! * Nodes, which start, sync, fall behind (possibly unnoticed at first by the poller and the readiness probe) and die;
 //!   also kubelets, the garbage collector and time.
+//! * Outages: an image that stops working on most nodes, and a restart of all nodes. No node syncs without a quorum.
 //! * A user who changes the image, deletes pods and `BizraNode`s, and removes the permit from the status.
 //!
 //! The check guards against these bugs, among others:
@@ -29,17 +30,20 @@
 //! Assumptions: a kubelet's report that a container is not running holds for as long as the pod's resource version is
 //! current (a container that restarts while its kubelet cannot reach the API server is out of scope). The API server
 //! reads its own writes. The genesis, PVCs, configuration and certificates exist, and the Network and its namespace are
-//! not deleted.
+//! not deleted. [`volumes`] is a second model, for replacements, restores and the disruption budget.
 
 mod explore;
 mod shipped;
+mod volumes;
 mod world;
 
 use std::time::Duration;
 
-use explore::{Bounds, ONE_AT_A_TIME, PERMITTED, QUORUM, Summary, check};
+use explore::{Bounds, CONVERGES, ONE_AT_A_TIME, ONE_TRIAL, PERMITTED, QUORUM, Summary, check};
 use shipped::Guard;
-use world::{FaultBudget, Image};
+use world::{FaultBudget, Image, Outage};
+
+use crate::planted::Bug;
 
 const EQUAL: [u64; 4] = [1; 4];
 /// Two validators can never be evicted, and the other two can be down together.
@@ -74,7 +78,13 @@ fn assert_holds(bounds: Bounds, jobs: usize, limit: Duration) -> Summary {
 }
 
 fn bounds(powers: [u64; 4], images: &[Image], faulty_nodes: &[usize], budget: FaultBudget) -> Bounds {
-    Bounds { powers, images: images.to_vec(), budget, faulty_nodes: faulty_nodes.to_vec(), without: Vec::new() }
+    let (images, faulty_nodes) = (images.to_vec(), faulty_nodes.to_vec());
+    Bounds { powers, images, budget, faulty_nodes, without: Vec::new(), outage: None, bug: None }
+}
+
+/// The outage occurs at any point of a rollout.
+fn with_outage(outage: Outage, image: Image) -> Bounds {
+    Bounds { outage: Some(outage), ..bounds(EQUAL, &[image], &[], FaultBudget { edits: 1, ..NO_FAULTS }) }
 }
 
 #[test]
@@ -167,4 +177,23 @@ fn a_pod_that_did_not_vote_may_do_so_by_the_time_it_is_evicted() {
 fn without_a_disruption_budget_a_paused_leader_uses_a_second_permit() {
     let budget = FaultBudget { edits: 1, faults: 1, pauses: 1, delays: 1, ..NO_FAULTS };
     assert_violated(LOPSIDED, &[3], budget, &[Guard::Budget], ONE_AT_A_TIME);
+}
+
+#[test]
+#[ignore = "explores two large models; make test-all runs it"]
+fn an_outage_at_any_point_of_a_rollout_violates_no_property() {
+    for bounds in [with_outage(Outage::Crash, Image::Second), with_outage(Outage::Wake, Image::Broken)] {
+        assert!(assert_holds(bounds, 1, Duration::from_mins(20)).is_complete);
+    }
+}
+
+#[test]
+fn the_check_detects_each_way_in_which_outages_were_mishandled() {
+    for (bug, bounds, property) in [
+        (Bug::OutageIgnored, with_outage(Outage::Crash, Image::Second), CONVERGES),
+        (Bug::SlowStartUpdated, with_outage(Outage::Wake, Image::Second), ONE_TRIAL),
+    ] {
+        let summary = explore(Bounds { bug: Some(bug), ..bounds }, 1, Duration::from_mins(20));
+        assert!(summary.violations.iter().any(|(broken, _)| *broken == property), "{summary:?}");
+    }
 }

@@ -35,6 +35,7 @@ use crate::{
         network::{self, plan::Step},
     },
     domain::conditions::{ConditionStatus, Conditions, Reason, find, is_true},
+    planted::{self, Bug},
     probe::ReportedStatus,
     resources::{labels, names, pod, revision},
     runtime::{Manifest, Write},
@@ -91,6 +92,7 @@ pub(super) struct Production {
     /// Power of each validator on the chain.
     pub powers: [u64; NODES],
     without: Vec<Guard>,
+    bug: Option<Bug>,
     genesis: ConfigMap,
     claims: Vec<PersistentVolumeClaim>,
     nodes: BTreeMap<(usize, Image), BizraNode>,
@@ -104,14 +106,14 @@ pub(super) struct Production {
 }
 
 /// Memoized results, by input.
-struct Memoized<K, V>(Mutex<HashMap<K, V>>);
+pub(super) struct Memoized<K, V>(Mutex<HashMap<K, V>>);
 
 impl<K: Eq + Hash, V: Clone> Memoized<K, V> {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self(Mutex::default())
     }
 
-    fn get_or_compute(&self, input: K, compute: impl FnOnce(&K) -> V) -> V {
+    pub(super) fn get_or_compute(&self, input: K, compute: impl FnOnce(&K) -> V) -> V {
         if let Some(known) = self.0.lock().unwrap().get(&input) {
             return known.clone();
         }
@@ -158,12 +160,14 @@ fn node_uid(node: usize, ours: bool) -> String {
 }
 
 impl Production {
-    /// Uses these voting powers on the chain (the genesis powers are equal), and disables these safeguards.
-    pub(super) fn new(powers: [u64; NODES], without: &[Guard]) -> Self {
+    /// Uses these voting powers on the chain (the genesis powers are equal), disables these safeguards and injects this
+    /// bug.
+    pub(super) fn new(powers: [u64; NODES], without: &[Guard], bug: Option<Bug>) -> Self {
         let reports: Vec<_> = (1..=NODES as u8).map(|seed| fixtures::report(seed, "demo-1", None)).collect();
         let mut shipped = Self {
             powers,
             without: without.to_vec(),
+            bug,
             genesis: fixtures::genesis_map(&reports),
             claims: (0..NODES as i32).map(fixtures::claim_of).collect(),
             nodes: BTreeMap::new(),
@@ -230,6 +234,12 @@ impl Production {
         voting.map(|node| self.powers[node]).sum::<u64>() * 3 > self.powers.iter().sum::<u64>() * 2
     }
 
+    /// True if the running nodes hold more than two thirds of the power. A node cannot sync otherwise.
+    pub(super) fn quorum_runs(&self, pods: &Pods) -> bool {
+        let running = (0..NODES).filter(|node| pods[*node].is_some_and(|pod| pod.liveness != Liveness::Down));
+        running.map(|node| self.powers[node]).sum::<u64>() * 3 > self.powers.iter().sum::<u64>() * 2
+    }
+
     /// True if the disruption budget allows evicting this pod. The budget counts and protects only ready pods.
     pub(super) fn budget_allows(&self, pods: &Pods, node: usize) -> bool {
         let ready = pods.iter().flatten().filter(|pod| pod.is_ready()).count();
@@ -242,7 +252,8 @@ impl Production {
         self.network_plans.get_or_compute((*seen, *nodes, polled(pods)), |(seen, nodes, pods)| {
             let network = self.network(seen);
             let observed = self.observed(nodes, pods);
-            let plan = network::plan::plan(&network, &observed, &fixtures::default_image()).unwrap();
+            let plan = planted::with(self.bug, || network::plan::plan(&network, &observed, &fixtures::default_image()));
+            let plan = plan.unwrap();
             let mut templates = Vec::new();
             for step in &plan.steps {
                 let Step::Write(write, _) = step else { continue };
@@ -434,12 +445,15 @@ impl Production {
         for owner in live.metadata.owner_references.iter_mut().flatten() {
             owner.uid = node_uid(node, object.ours);
         }
+        // A pod that is not running may have been waiting for any length of time.
+        live.metadata.creation_timestamp = Some(Time(fixtures::now() - SignedDuration::from_hours(1)));
         if object.terminating {
             live.metadata.deletion_timestamp = Some(Time(fixtures::now()));
         }
         let status = match object.liveness {
             Liveness::Down => {
-                let waiting = json!({"waiting": {"reason": "ContainerCreating"}});
+                let reason = if object.fails { "CrashLoopBackOff" } else { "ContainerCreating" };
+                let waiting = json!({"waiting": {"reason": reason}});
                 json!({"phase": "Pending", "containerStatuses": [fixtures::container(pod::NODE_CONTAINER, &waiting)]})
             }
             Liveness::Behind | Liveness::InSync => {

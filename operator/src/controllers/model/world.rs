@@ -109,6 +109,7 @@ pub(super) enum Liveness {
 
 /// A pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[allow(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(super) struct PodObject {
     pub image: Image,
     /// The pod is owned by the current `BizraNode`.
@@ -118,11 +119,14 @@ pub(super) struct PodObject {
     pub liveness: Liveness,
     /// The poller and the readiness probe last saw the node in sync.
     pub seems_in_sync: bool,
+    /// Its container cannot start, and its kubelet reports that.
+    pub fails: bool,
 }
 
 impl PodObject {
     fn new(image: Image, ours: bool) -> Self {
-        Self { image, ours, terminating: false, liveness: Liveness::Down, seems_in_sync: false }
+        let fails = image == Image::Broken;
+        Self { image, ours, terminating: false, liveness: Liveness::Down, seems_in_sync: false, fails }
     }
 
     pub(super) fn votes(self) -> bool {
@@ -135,12 +139,23 @@ impl PodObject {
     }
 }
 
+/// An event that takes the quorum down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Outage {
+    /// The first image stops working, except in the last node's running pod. The user changes to the second one.
+    Crash,
+    /// All nodes start again, as after hibernation.
+    Wake,
+}
+
 /// The state that determines the next step of a fault-free operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Core {
     pub network: NetworkObject,
     pub nodes: [Option<NodeObject>; NODES],
     pub pods: [Option<PodObject>; NODES],
+    /// The outage that has occurred, if any.
+    pub outage: Option<Outage>,
 }
 
 /// The remaining work of a paused operator. It may resume at any time, while another operator leads, or never, which
@@ -228,7 +243,7 @@ impl World {
         let node = NodeObject { image: Image::First, report: NodeReport::Nothing };
         let pod = PodObject { liveness: Liveness::InSync, seems_in_sync: true, ..PodObject::new(Image::First, true) };
         let network = NetworkObject { spec: Image::First, rollout: RolloutStatus::default() };
-        let core = Core { network, nodes: [Some(node); NODES], pods: [Some(pod); NODES] };
+        let core = Core { network, nodes: [Some(node); NODES], pods: [Some(pod); NODES], outage: None };
         Self { core, paused: Vec::new(), left, down: [false; NODES], violation: None }
     }
 
@@ -343,7 +358,25 @@ impl World {
     /// Creates a pod, unless one exists.
     pub(super) fn create(&mut self, node: usize, image: Image, ours: bool) {
         if self.core.pods[node].is_none() {
-            self.core.pods[node] = Some(PodObject::new(image, ours));
+            let mut pod = PodObject::new(image, ours);
+            pod.fails |= image == Image::First && self.core.outage == Some(Outage::Crash);
+            self.core.pods[node] = Some(pod);
+        }
+    }
+
+    pub(super) fn begin_outage(&mut self, outage: Outage) {
+        self.core.outage = Some(outage);
+        for node in 0..NODES {
+            self.change_pod(node, |pod| {
+                let is_spared = node == NODES - 1 && pod.liveness != Liveness::Down;
+                pod.fails |= outage == Outage::Crash && pod.image == Image::First && !is_spared;
+                if pod.fails || outage == Outage::Wake {
+                    (pod.liveness, pod.seems_in_sync) = (Liveness::Down, false);
+                }
+            });
+        }
+        if outage == Outage::Crash {
+            self.set_spec(Image::Second);
         }
     }
 
@@ -382,13 +415,13 @@ impl World {
     }
 
     /// The kubelet terminates a pod, or its node makes progress.
-    pub(super) fn advance(&mut self, node: usize) {
+    pub(super) fn advance(&mut self, node: usize, quorum_runs: bool) {
         match self.core.pods[node] {
             Some(pod) if pod.terminating => self.pod_removed(node),
-            Some(PodObject { liveness: Liveness::Down, image, .. }) if image != Image::Broken => {
+            Some(PodObject { liveness: Liveness::Down, fails: false, .. }) => {
                 self.change_pod(node, |pod| pod.liveness = Liveness::Behind);
             }
-            Some(PodObject { liveness: Liveness::Behind, image, .. }) if image.works() => {
+            Some(PodObject { liveness: Liveness::Behind, image, .. }) if image.works() && quorum_runs => {
                 self.change_pod(node, |pod| {
                     pod.liveness = Liveness::InSync;
                     pod.seems_in_sync = true;

@@ -163,9 +163,9 @@ fn a_validator_needed_for_the_quorum_does_not_leave() {
 fn user_created_objects_are_never_touched() {
     let mut observed = world(4, 4);
     let mut theirs: BizraNode = node(5);
-    theirs.metadata.owner_references = None;
+    (theirs.metadata.owner_references, theirs.metadata.labels) = (None, None);
     let mut other = validator(5, true);
-    other.metadata.owner_references = None;
+    (other.metadata.owner_references, other.metadata.labels) = (None, None);
     observed.nodes.push(theirs);
     observed.validators.push(other);
     let membership = of(4, &observed);

@@ -2,9 +2,11 @@
 //! ceremony and certificates.
 
 pub(super) mod act;
+mod adoption;
 pub mod authorities;
 pub mod canary;
 pub mod ceremony;
+mod disruptions;
 mod estate;
 pub mod membership;
 pub mod observe;
@@ -14,7 +16,9 @@ pub mod plan;
 mod policy;
 mod projections;
 pub mod report;
+mod restarts;
 pub mod roll;
+mod stalls;
 mod sweep;
 
 use std::{sync::Arc, time::Duration};
@@ -72,6 +76,7 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
     {
         let of_chain = network.status.as_ref().filter(|status| status.genesis_hash.as_ref() == Some(&hash));
         context.probes.begin(&uid, &genesis, Digest(digest), of_chain.and_then(report::resume_point));
+        restarts::follow(&context, &network, &hash).await;
     }
     if let Some(trust) = plan.authorities.trust() {
         context.probes.trust(&uid, trust);

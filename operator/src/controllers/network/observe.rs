@@ -1,6 +1,9 @@
 //! Reads a network's Kubernetes resources and the latest polled statuses of its nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use k8s_openapi::{
     api::{
@@ -16,7 +19,7 @@ use kube::ResourceExt as _;
 use super::{authorities::StoredAuthority, canary, ceremony::wanted_names, owners, validator_names};
 use crate::{
     api::{BizraNode, Network, ServiceBackends, Validator},
-    chain::ResumePoint,
+    chain::{ResumePoint, Validators},
     controllers::{
         Context, ReconcileError, caches,
         reading::{self, Source},
@@ -59,6 +62,8 @@ pub struct Observed {
     pub statuses: BTreeMap<String, ReportedStatus>,
     /// The validator set by which the nodes' reports are weighted, if known.
     pub validator_set: Option<ResumePoint>,
+    /// The keys and powers of that set, once a node has supplied them.
+    pub proven: Option<Arc<Validators>>,
     /// The network's PVCs.
     pub claims: Vec<PersistentVolumeClaim>,
     /// The genesis.
@@ -187,6 +192,7 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
         bystanders,
         statuses,
         validator_set: context.probes.resume_point(&network.uid().unwrap_or_default()),
+        proven: context.probes.validators(&network.uid().unwrap_or_default()),
         claims,
         genesis,
         owners: if needs_owners { owners::read(context, network).await? } else { None },

@@ -8,9 +8,10 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::json;
 
 use super::{
+    adoption,
     authorities::{self, Decision},
-    ceremony::{self, Ceremony, assess},
-    estate,
+    ceremony::{Ceremony, assess},
+    disruptions, estate,
     membership::{self, Membership},
     observe::{Observed, available},
     owners, placement, projections,
@@ -23,8 +24,8 @@ use crate::{
     domain::{
         conditions::Reason,
         key_report::{self, KeyReading},
-        ownership::{Ownership, ownership},
-        quorum::{self, Census, Freshness},
+        ownership::{Ownership, adopting, ownership},
+        quorum::{Census, Freshness},
     },
     planted::{self, Bug},
     resources::{
@@ -86,11 +87,11 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// True if the plan has an irreversible step (a genesis, a node's spec, a change to a permit, or a deletion), or
-    /// would ask a person to intervene.
+    /// True if the plan has an irreversible step (a genesis, a node's spec, a change to a permit, an adoption or a
+    /// deletion), or would ask a person to intervene.
     pub fn needs_live_reads(&self, network: &Network) -> bool {
         let is_irreversible = |step: &Step| match step {
-            Step::Write(write, _) => write.removes() || write.target().kind() == "BizraNode",
+            Step::Write(write, _) => write.removes() || write.adopts() || write.target().kind() == "BizraNode",
             Step::CreateAuthority { .. } | Step::CreateOwners => true,
             Step::IssueCertificates { .. } => false,
         };
@@ -193,8 +194,8 @@ impl Planner<'_> {
     fn pause(&mut self) {
         if self.network.spec.reconciliation == Reconciliation::Paused {
             let message = format!(
-                "spec.reconciliation is Paused: the operator makes no changes to this network and does not renew certificates; pending changes: {}",
-                self.plan.steps.len()
+                "spec.reconciliation is Paused: the operator makes no changes to this network and does not renew certificates; changes that wait: {}",
+                self.plan.steps.len() + self.plan.roll.as_ref().map_or(0, Roll::waiting)
             );
             self.plan.paused = Some(Reason::new("Paused", message));
             self.plan.steps.clear();
@@ -256,6 +257,15 @@ impl Planner<'_> {
         }
         if let Ceremony::Stalled(reason) = &self.plan.ceremony {
             self.plan.stalled = Some(reason.clone());
+            return Ok(());
+        }
+        let adoptions = adoption::adoptions(self.network, self.observed);
+        if !adoptions.is_empty() {
+            // Every other decision depends on which objects are ours, so it waits for the next reconcile.
+            self.plan.waiting = Some(adopting());
+            for (write, event) in adoptions {
+                self.write(write, Some(event));
+            }
             return Ok(());
         }
         if let Some(unreadable) = &self.observed.unreadable_authority {
@@ -429,21 +439,10 @@ impl Planner<'_> {
     }
 
     fn budget(&mut self) -> Result<(), ReconcileError> {
-        // The budget covers our validators, including those that do not vote yet, and nodes that became validators
-        // later. A replacement counts in place of the validator that it replaced.
-        let find = |name: &String| named(&self.observed.nodes, name);
-        let is_active = |name: &&String| !find(name).is_some_and(quorum::is_replaced);
-        let power = |name: &String| ceremony::power(&self.plan.ceremony, name, find(name));
-        let nodes = &self.plan.membership.nodes;
-        let mut powers: Vec<u64> = nodes.iter().filter(is_active).map(power).collect();
-        let others = self.observed.nodes.iter().filter(|node| {
-            let is_other = !nodes.contains(&node.name_any()) && !quorum::is_replaced(node);
-            node.spec.network_ref.name == self.name && is_other
-        });
-        let power = |node: &BizraNode| node.status.as_ref()?.power.as_ref()?.parse::<u64>().ok();
-        powers.extend(others.filter_map(power).filter(|power| *power > 0));
+        let Plan { ceremony, membership, .. } = &self.plan;
+        let least = disruptions::min_available(self.network, self.observed, ceremony, &membership.nodes);
         let live = self.observed.budget.as_ref();
-        let desired = budget::disruption_budget(self.network, &self.name, &self.namespace, &powers);
+        let desired = budget::disruption_budget(self.network, &self.name, &self.namespace, least);
         if self.may_own(live.map(|live| &live.metadata), "PodDisruptionBudget", &desired.name_any())
             && let Some(write) = needs_apply(live, &desired)?
         {

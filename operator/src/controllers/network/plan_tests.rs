@@ -142,7 +142,7 @@ fn certificates_are_renewed_and_reissued_under_a_new_authority() {
 #[test]
 fn a_name_conflict_stalls_and_a_previous_owner_is_awaited() {
     let mut observed = world_after(10);
-    observed.nodes[1].metadata.owner_references = None;
+    (observed.nodes[1].metadata.owner_references, observed.nodes[1].metadata.labels) = (None, None);
     let plan = plan_of(&network("demo-1"), &observed);
     assert_eq!(plan.stalled.map(|reason| reason.code).as_deref(), Some("NameTaken"));
 
@@ -263,7 +263,7 @@ fn a_paused_network_is_evaluated_but_not_changed_except_for_its_deletion() {
     paused.spec.reconciliation = Reconciliation::Paused;
     let plan_ = plan_of(&paused, &network_observed());
     assert_eq!((targets(&plan_), &plan_.roll), (Vec::new(), &None));
-    assert!(plan_.paused.unwrap().message.ends_with("pending changes: 10"));
+    assert!(plan_.paused.unwrap().message.ends_with("changes that wait: 10"));
     paused.metadata.finalizers = Some(vec![labels::DATA_FINALIZER.to_owned()]);
     let plan_ = plan_of(&deleting(paused), &network_observed());
     assert_eq!(targets(&plan_), ["patch Network default/demo"]);
@@ -287,7 +287,8 @@ fn a_loosened_policy_is_restored_and_an_unwanted_one_is_deleted() {
     assert_eq!(targets(&plan_of(&open, &world_after(10))), ["delete NetworkPolicy default/demo-nodes"]);
     // A foreign policy with that name is kept.
     let mut observed = world_after(10);
-    observed.policy.as_mut().unwrap().metadata.owner_references = None;
+    let foreign = &mut observed.policy.as_mut().unwrap().metadata;
+    (foreign.owner_references, foreign.labels) = (None, None);
     assert_eq!(targets(&plan_of(&open, &observed)), Vec::<String>::new());
 }
 
@@ -364,4 +365,38 @@ fn a_certificate_is_kept_when_its_nodes_request_is_unavailable() {
     }
     let data = observed.certificates.unwrap().data.unwrap();
     assert_eq!(data.keys().filter(|key| key.starts_with("demo-v")).count(), 4);
+}
+
+#[test]
+fn only_an_object_with_the_networks_own_labels_and_no_controller_is_adopted() {
+    let planned = |change: &dyn Fn(&mut BizraNode)| {
+        let mut observed = world_after(10);
+        observed.nodes[1].metadata.owner_references = None;
+        change(&mut observed.nodes[1]);
+        let plan = plan_of(&network("demo-1"), &observed);
+        assert!(plan.steps.is_empty() || plan.needs_live_reads(&network("demo-1")));
+        targets(&plan)
+    };
+    assert_eq!(planned(&|_| {}), ["patch BizraNode default/demo-v1"]);
+    let none = Vec::<String>::new();
+    for label in [labels::MANAGED_BY, labels::NETWORK, labels::NODE, labels::POOL] {
+        assert_eq!(
+            planned(&|node| drop(node.labels_mut().insert(label.to_owned(), "other".to_owned()))),
+            none,
+            "{label}"
+        );
+    }
+    assert_eq!(planned(&|node| node.spec.network_ref.name = "other".to_owned()), none);
+    let controller = crate::resources::controlled_by(&node(3));
+    assert_eq!(planned(&|node| node.metadata.owner_references = Some(vec![controller.clone()])), none);
+}
+
+#[test]
+fn a_paused_network_counts_the_validators_that_wait_for_their_turn() {
+    let (mut paused, mut observed) = (network("demo-1"), world_after(10));
+    paused.spec.reconciliation = Reconciliation::Paused;
+    paused.spec.template.log = Some("debug".to_owned());
+    paused.status.get_or_insert_default().good_revision = Some("earlier".to_owned());
+    observed.genesis = Some(genesis_map(&(1..=4).map(|seed| report(seed, "demo-1", None)).collect::<Vec<_>>()));
+    assert!(plan_of(&paused, &observed).paused.unwrap().message.ends_with("changes that wait: 4"));
 }

@@ -14,6 +14,7 @@ use super::{
     plan::{Plan, serving},
     policy, projections,
     roll::{self, Progress},
+    stalls,
 };
 use crate::{
     api::{
@@ -92,14 +93,17 @@ fn proven_set(ResumePoint { epoch, hash, block }: ResumePoint) -> ProvenSet {
 }
 
 /// A validator as the report sees it.
-struct Validator<'a> {
-    name: &'a str,
-    power: u128,
-    node: Option<&'a BizraNode>,
+pub(super) struct Validator<'a> {
+    pub name: &'a str,
+    /// The power of its node's key.
+    pub power: u128,
+    /// Its power in the validator set. This is more than `power` while the set has a key that the node has lost.
+    pub seat: u128,
+    pub node: Option<&'a BizraNode>,
 }
 
 impl Validator<'_> {
-    fn status(&self) -> Option<&BizraNodeStatus> {
+    pub(super) fn status(&self) -> Option<&BizraNodeStatus> {
         self.node.and_then(|node| node.status.as_ref())
     }
 
@@ -134,7 +138,7 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
     let lag = validators.iter().filter_map(|validator| validator.status()?.lag).max();
     let ready: Vec<&Validator<'_>> = validators.iter().filter(|validator| validator.is_ready()).collect();
     let voting = ready.iter().filter(|validator| votes(validator.status())).count();
-    let total_power: u128 = validators.iter().map(|validator| validator.power).sum();
+    let total_power: u128 = validators.iter().map(|validator| validator.seat).sum();
     let ready_power: u128 = ready.iter().map(|validator| validator.power).sum();
     let heights = validators.iter().filter_map(|validator| Some((validator.status()?.height?, validator.power)));
     let height = reached(heights, total_power);
@@ -151,6 +155,8 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
     conditions.set(condition::READY, ConditionStatus::from(is_ready), &reason);
     let own_nodes = || validators.iter().filter_map(|validator| validator.node);
     let refused = failure.and_then(ReconcileError::refusal).map(refused).or_else(|| rejected_pod(own_nodes()));
+    let needs_help = !is_ready && plan.hibernated.is_none();
+    let fault = needs_help.then(|| stalls::stall(network, observed, &validators)).flatten();
     conditions.set_progress(&ReconcileProgress {
         ready: is_ready,
         reason: &reason,
@@ -160,7 +166,7 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
             Progress::Current | Progress::Stalled(_) => None,
         }),
         failure: failure.filter(|_| refused.is_none()).map(ToString::to_string),
-        stalled: plan.stalled.as_ref().or(refused.as_ref()),
+        stalled: plan.stalled.as_ref().or(refused.as_ref()).or(fault.as_ref()),
         suspended_by: active_suspension(plan),
     });
     if let Some(paused) = &plan.paused {
@@ -247,15 +253,18 @@ fn validators<'a>(observed: &'a Observed, plan: &'a Plan) -> Vec<Validator<'a>> 
     // A replacement stands in for the validator that it replaced.
     let node = |name: &str| {
         let own = named(&observed.nodes, name)?;
-        let successor = || {
-            let replaces = |node: &&BizraNode| pod::annotation(&node.metadata, labels::REPLACES) == Some(name);
-            observed.nodes.iter().find(|node| replaces(node) && !quorum::is_replaced(node))
-        };
-        Some(own).filter(|own| !quorum::is_replaced(own)).or_else(successor)
+        let replaces = |node: &&BizraNode| pod::annotation(&node.metadata, labels::REPLACES) == Some(name);
+        let nodes = std::iter::once(own).chain(observed.nodes.iter().filter(replaces));
+        nodes.filter(|node| !quorum::is_replaced(node)).min_by_key(|node| quorum::is_full_node(node))
     };
     let validator = |name: &'a String| {
         let node = node(name);
-        Validator { name, power: ceremony::power(&plan.ceremony, name, node).into(), node }
+        let power = ceremony::power(&plan.ceremony, name, node);
+        let in_set =
+            named(&observed.validators, name).and_then(|one| one.status.as_ref()?.power.as_ref()?.parse().ok());
+        let seat =
+            if power > 0 { power } else { in_set.unwrap_or_else(|| ceremony::power(&plan.ceremony, name, None)) };
+        Validator { name, power: power.into(), seat: seat.into(), node }
     };
     plan.membership.nodes.iter().map(validator).collect()
 }

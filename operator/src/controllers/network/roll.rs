@@ -3,7 +3,10 @@
 //!
 //! A validator gets the new template only with a permit, so a pod that is recreated for another reason keeps its
 //! previous template. A permit is acted on only in the reconcile after the one that granted it. By then it is in the
-//! status, written with the resource version of the Network that it was computed from.
+//! status, written with the resource version of the Network that it was computed from. The exception is a network
+//! without a quorum: see `outage`.
+
+mod outage;
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
@@ -14,6 +17,7 @@ use k8s_openapi::{
 };
 use kube::ResourceExt as _;
 
+use self::outage::Outage;
 use super::{canary, observe::Observed};
 use crate::{
     api::{
@@ -33,8 +37,6 @@ use crate::{
 
 /// A permit expires if it is not used within this time. A drain of the node's host may be blocking it.
 pub(in crate::controllers) const PERMIT_SECONDS: i64 = 60;
-/// A pod that was created within this time counts as starting.
-const START_SECONDS: i64 = 120;
 /// Maximum length of the message of a failed revision, in bytes.
 const MESSAGE_MAX_BYTES: usize = 512;
 
@@ -70,6 +72,11 @@ pub struct Roll {
 }
 
 impl Roll {
+    /// Number of validators that wait for their turn.
+    pub fn waiting(&self) -> usize {
+        self.held_back.len()
+    }
+
     /// The template that this validator's `BizraNode` should have now.
     pub fn template(&self, name: &str) -> &NodeTemplate {
         self.held_back.get(name).unwrap_or(&self.wanted)
@@ -123,18 +130,6 @@ impl Member<'_> {
             VotingState::Unknown => false,
         };
         takes_part && self.pod_is_current() == Some(true)
-    }
-
-    /// True if the pod was created recently, or is about to be created.
-    fn is_starting(&self, now: Timestamp) -> bool {
-        let Some(pod) = self.pod else {
-            return self.ready().is_some_and(|ready| {
-                // A pod that cannot be created has a different reason.
-                matches!(ready.reason.as_str(), "Hibernating" | "Hibernated" | "PodMissing")
-            });
-        };
-        let created = pod.metadata.creation_timestamp.as_ref();
-        created.is_some_and(|created| now < later(created.0, START_SECONDS))
     }
 
     /// The repair that the node's controller has recorded and needs a permit for.
@@ -203,7 +198,7 @@ pub fn decide(
     }
     if network.spec.activity == Activity::Hibernated {
         // No node is running that could test the new template.
-        hold_back(&mut roll, names, &members, &known, None);
+        hold_back(&mut roll, names, &members, &known, &BTreeMap::new());
         if !roll.held_back.is_empty() {
             let message = format!("revision {} will be rolled out when the network resumes", roll.target);
             roll.progress = Progress::Waiting(Reason::new("Hibernated", message));
@@ -211,26 +206,30 @@ pub fn decide(
         return Ok(roll);
     }
     settle_permit(&mut roll, &old, &members, &known, suspension, observed.now);
+    let is_halted = !census.may_have_quorum();
+    // No revision can sync without a quorum, so a node that runs has not failed. It gets a new deadline later.
+    let is_excused = |failed: &mut FailedRevision| {
+        let runs = members.iter().any(|member| member.name == failed.node && member.runs());
+        is_halted && runs && old.failed_revision.as_ref().is_none_or(|known| known.revision != failed.revision)
+    };
+    roll.failed.take_if(is_excused);
     if roll.permit.is_none() {
         let deadline = i64::from(network.spec.update_deadline_seconds);
         roll.permit = permit_repair(census, &members, observed.now, deadline);
     }
-    // After hibernation no node votes while all start on the last good revision. Wait for them.
-    let starts = roll.good.is_some()
-        && !census.any_node_votes()
-        && members.iter().filter(|member| member.is_ours).all(|member| member.is_starting(observed.now));
-    if roll.permit.is_none() {
-        let waits = starts.then(|| {
-            let message = "the validators have just started; the rollout begins once they are voting";
-            Reason::new("ValidatorsStarting", message)
-        });
-        choose(&mut roll, network, observed, census, &members, suspension.or(waits.as_ref()));
+    let is_outage = is_halted && suspension.is_none();
+    let mut outage = if is_outage { outage::decide(&roll, network, observed, &members) } else { Outage::default() };
+    match (&roll.permit, outage.wait) {
+        (None, Some(wait)) => roll.progress = wait,
+        (None, None) => choose(&mut roll, network, observed, census, &members, suspension),
+        (Some(_), _) => {}
     }
     // A newly granted permit is acted on only once it is in the status.
     let permit = roll.permit.clone().filter(|permit| old.permit.as_ref() == Some(permit));
-    // If no node votes, there is no quorum to protect: a mistyped first image is corrected on all nodes at once.
-    if (census.any_node_votes() || starts || roll.failed.is_some()) && !planted::is(Bug::PermitIgnored) {
-        hold_back(&mut roll, names, &members, &known, permit.as_ref());
+    outage.updates.extend(permit.map(|permit| (permit.node, permit.revision)));
+    // If no revision has ever worked and no node votes, a mistyped first image is corrected on all nodes at once.
+    if (census.any_node_votes() || roll.good.is_some() || roll.failed.is_some()) && !planted::is(Bug::PermitIgnored) {
+        hold_back(&mut roll, names, &members, &known, &outage.updates);
     }
     if let Some(failed) = &roll.failed {
         roll.progress = Progress::Stalled(failure_reason(failed));
@@ -473,19 +472,16 @@ fn later(now: Timestamp, seconds: i64) -> Timestamp {
     Timestamp::from_duration(seconds).unwrap_or(Timestamp::MAX)
 }
 
-/// Keeps every validator without a permit on its assigned template.
+/// Keeps every validator on its assigned template, unless `updates` has a revision for it.
 fn hold_back(
     roll: &mut Roll,
     names: &[String],
     members: &[Member<'_>],
     known: &BTreeMap<String, NodeTemplate>,
-    permit: Option<&Permit>,
+    updates: &BTreeMap<String, String>,
 ) {
     for member in members.iter().filter(|member| member.is_ours) {
-        let revision = match permit {
-            Some(permit) if permit.node == member.name => &permit.revision,
-            _ => &member.assigned,
-        };
+        let revision = updates.get(&member.name).unwrap_or(&member.assigned);
         if *revision != roll.target {
             // If the node was edited and no other node has its assigned template, the edit stays until its turn.
             let template = known.get(revision).unwrap_or(&member.node.spec.template);

@@ -322,15 +322,77 @@ fn allowing_quorum_loss_does_not_skip_waiting_for_other_nodes_to_sync() {
 }
 
 #[test]
-fn all_nodes_are_updated_at_once_if_none_votes() {
+fn all_nodes_are_updated_at_once_if_none_has_ever_voted() {
     let mut world = World::new();
+    world.network.status = None;
     for pod in &mut world.observed.pods {
         pod.status = None;
     }
     world.image("fixed");
     world.decide();
     assert_eq!(world.tags(), ["fixed", "fixed", "fixed", "fixed"]);
-    assert_eq!(now(), world.observed.now);
+}
+
+/// The node's container keeps exiting.
+fn crash(world: &mut World, ordinal: usize) {
+    let waiting = container("node", &json!({"waiting": {"reason": "CrashLoopBackOff"}}));
+    world.observed.pods[ordinal].status = serde_json::from_value(json!({"containerStatuses": [waiting]})).unwrap();
+    world.silence(ordinal);
+}
+
+#[test]
+fn without_a_quorum_every_failing_node_is_updated_and_no_running_one() {
+    let mut world = World::new();
+    (0..2).for_each(|ordinal| crash(&mut world, ordinal));
+    // A quota rejects the third pod.
+    world.observed.pods.remove(2);
+    let refused = json!({
+        "type": "Ready", "status": "False", "reason": "WriteRefused", "message": "", "observedGeneration": 1,
+        "lastTransitionTime": now(),
+    });
+    world.observed.nodes[2].status.as_mut().unwrap().conditions = vec![serde_json::from_value(refused).unwrap()];
+    world.image("fixed");
+    assert_eq!(world.decide().permit, None);
+    assert_eq!(world.tags(), ["fixed", "fixed", "fixed", "dev"]);
+}
+
+#[test]
+fn without_a_quorum_a_running_node_does_not_miss_its_deadline() {
+    let mut world = World::new();
+    world.image("next");
+    world.decide();
+    world.decide();
+    world.restart(0, "pod-0b");
+    world.silence(0);
+    let running = world.observed.pods.clone();
+    (1..3).for_each(|ordinal| world.observed.pods[ordinal].status = None);
+    world.later(10_000);
+    assert_eq!(world.decide().failed, None);
+    // With the quorum, the deadline starts again.
+    world.observed.pods = running;
+    assert_eq!(world.decide().permit.map(|permit| permit.node).as_deref(), Some("demo-v0"));
+    world.later(PERMIT_SECONDS + 300);
+    assert!(world.decide().failed.is_some());
+}
+
+#[test]
+fn without_a_quorum_an_image_that_is_known_to_fail_does_not_spread() {
+    let mut world = World::new();
+    world.image("broken");
+    world.decide();
+    world.decide();
+    world.restart(0, "pod-0b");
+    (0..2).for_each(|ordinal| crash(&mut world, ordinal));
+    world.decide();
+    assert_eq!(world.tags(), ["broken", "dev", "dev", "dev"]);
+
+    let mut world = World::new();
+    world.network.spec.canary = serde_json::from_value(json!({"pool": "readers"})).unwrap();
+    (0..2).for_each(|ordinal| crash(&mut world, ordinal));
+    world.image("next");
+    let roll = world.decide();
+    assert!(matches!(roll.progress, Progress::Stalled(ref reason) if reason.code == "CanaryMissing"), "{roll:?}");
+    assert_eq!(world.tags(), ["dev", "dev", "dev", "dev"]);
 }
 
 #[test]
@@ -379,11 +441,17 @@ fn after_hibernation_the_rollout_waits_until_the_validators_vote() {
         assert_eq!(world.tags(), ["dev", "dev", "dev", "dev"]);
     }
     let starting = world.observed.pods.clone();
-    // If they fail to start, the update may be the fix.
-    world.later(START_SECONDS);
+    // However long they take, they do not get an untested image.
+    world.later(100 * outage::START_SECONDS);
+    for _ in 0..2 {
+        assert!(waits(&world.decide()));
+    }
+    assert_eq!(world.tags(), ["dev", "dev", "dev", "dev"]);
+    // Any other change may be what they need.
+    world.image("dev");
+    world.network.spec.template.node_selector.insert("pool".to_owned(), "larger".to_owned());
     world.decide();
-    world.decide();
-    assert_eq!(world.tags(), ["next", "next", "next", "next"]);
+    assert!(world.observed.nodes.iter().all(|node| node.spec.template.node_selector.contains_key("pool")));
 
     let mut world = World::new();
     world.image("next");

@@ -27,8 +27,8 @@ pub struct Observed {
     pub now: Timestamp,
     /// The pool's Network, if it exists.
     pub network: Option<Network>,
-    /// Every `BizraNode` that the pool controls or that has a desired name, and the Network's own nodes, whose image is
-    /// the default.
+    /// Every `BizraNode` that the pool controls or that has its label or a desired name, and the Network's own nodes,
+    /// whose image is the default.
     pub nodes: Vec<BizraNode>,
     /// The nodes of the whole network that keep all their blocks.
     pub keepers: Vec<Keeper>,
@@ -68,7 +68,9 @@ pub async fn observe(context: &Context, source: Source, pool: &NodePool) -> Resu
     let wanted = roster::names(pool, &observed);
     let matters = |node: &BizraNode, network: Option<&Network>| {
         let is_of_network = || network.is_some_and(|network| ownership(&node.metadata, network) == Ownership::Ours);
-        ownership(&node.metadata, pool) == Ownership::Ours || wanted.contains(&node.name_any()) || is_of_network()
+        let is_of_pool = ownership(&node.metadata, pool) == Ownership::Ours
+            || pod::label(&node.metadata, labels::POOL) == Some(&name);
+        is_of_pool || wanted.contains(&node.name_any()) || is_of_network()
     };
     observed.nodes.retain(|node| matters(node, observed.network.as_ref()));
     for name in &wanted {

@@ -4,7 +4,10 @@
 //! revision reaches no more than that, and stays on them until the spec changes. A node that its kubelet reports as not
 //! running has nothing to lose and is updated immediately.
 
-use std::{cmp::Reverse, collections::BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use k8s_openapi::{
     api::core::v1::Pod,
@@ -23,7 +26,7 @@ use crate::{
     domain::{
         conditions::{Reason, find, is_true},
         history::Keeper,
-        ownership::{Ownership, ownership},
+        ownership::{Ownership, adopting, adoption, ownership},
         quorum,
     },
     resources::{
@@ -75,6 +78,7 @@ pub fn plan(pool: &NodePool, observed: &Observed, default_image: &ImageSpec) -> 
         name: pool.name_any(),
         namespace: pool.namespace().unwrap_or_default(),
         plan: Plan::default(),
+        held_back: 0,
     };
     if pool.metadata.deletion_timestamp.is_none() {
         planner.run(default_image)?;
@@ -140,6 +144,8 @@ struct Planner<'a> {
     name: String,
     namespace: String,
     plan: Plan,
+    /// Number of nodes that wait for their turn.
+    held_back: usize,
 }
 
 impl<'a> Planner<'a> {
@@ -172,6 +178,12 @@ impl<'a> Planner<'a> {
                 _ => Reason::new("Hibernating", format!("Network {network} is hibernating: the pods are terminating")),
             });
         }
+        self.adopt();
+        if !self.plan.steps.is_empty() {
+            // Every other decision depends on which nodes are ours, so it waits for the next reconcile.
+            self.plan.waiting = Some(adopting());
+            return Ok(());
+        }
         let default_image = self.default_image(network, default_image);
         let ours = self.observed.nodes.iter().filter(|node| ownership(&node.metadata, self.pool) == Ownership::Ours);
         let wanted = node_builder::in_existing_notation(self.template(network, &default_image), ours);
@@ -187,11 +199,29 @@ impl<'a> Planner<'a> {
             let held_back = members.iter().find(|member| {
                 member.name == *name && member.assigned != target && !to_update.contains(member.name.as_str())
             });
+            self.held_back += usize::from(held_back.is_some());
             let template = held_back.map_or_else(|| wanted.clone(), |member| held_back_template(member.node, &wanted));
             self.node(name, template, &default_image)?;
         }
         self.remove(&members, &names);
         self.budget(&names)
+    }
+
+    /// Adopts the pool's nodes and budget if they have lost their owner.
+    fn adopt(&mut self) {
+        let network = &self.pool.spec.network_ref.name;
+        let of_pool = |mut identity: BTreeMap<String, String>| {
+            identity.insert(labels::POOL.to_owned(), self.name.clone());
+            identity
+        };
+        let nodes = self.observed.nodes.iter().filter(|node| {
+            node.spec.network_ref.name == *network && names::ordinal(&self.name, &node.name_any()).is_some()
+        });
+        let nodes =
+            nodes.filter_map(|node| adoption(node, self.pool, &of_pool(labels::of_node(network, &node.name_any()))));
+        let budget = self.observed.budget.as_ref();
+        let budget = budget.and_then(|budget| adoption(budget, self.pool, &of_pool(labels::of_network(network))));
+        self.plan.steps.extend(nodes.chain(budget).map(|(write, event)| Step { write, event: Some(event) }));
     }
 
     /// Plans the disruption budget, which limits how many of these nodes a drain may evict.
@@ -234,8 +264,8 @@ impl<'a> Planner<'a> {
     fn pause(&mut self) {
         if self.pool.spec.reconciliation == Reconciliation::Paused {
             let message = format!(
-                "spec.reconciliation is Paused: the operator does not create, update or delete nodes of this pool; pending changes: {}",
-                self.plan.steps.len()
+                "spec.reconciliation is Paused: the operator does not create, update or delete nodes of this pool; changes that wait: {}",
+                self.plan.steps.len() + self.held_back
             );
             self.plan.paused = Some(Reason::new("Paused", message));
             self.plan.steps.clear();

@@ -300,7 +300,7 @@ fn nothing_is_done_for_a_pool_that_is_deleted_paused_or_without_a_network() {
     let paused = plan_of(&wanted(json!({"replicas": 3, "reconciliation": "Paused"})), &observed);
     assert_eq!((targets(&paused), code_of(paused.paused.as_ref())), (vec![], "Paused"));
     // Two nodes and the disruption budget.
-    assert!(paused.paused.unwrap().message.ends_with("pending changes: 3"));
+    assert!(paused.paused.unwrap().message.ends_with("changes that wait: 3"));
 
     let missing = plan_of(&wanted(json!({"replicas": 3})), &Observed { network: None, ..observed.clone() });
     assert_eq!((targets(&missing), code_of(missing.stalled.as_ref())), (vec![], "NetworkMissing"));
@@ -353,6 +353,8 @@ fn a_drain_evicts_no_more_full_nodes_than_an_update() {
 
     let mut foreign = pool_observed(&pool_, 0..5);
     foreign.budget.as_mut().unwrap().metadata.owner_references = None;
+    assert!(plan(&pool_, &foreign, &default_image()).unwrap().steps[0].write.adopts());
+    foreign.budget.as_mut().unwrap().metadata.labels = None;
     let plan = plan(&pool_, &foreign, &default_image()).unwrap();
     assert_eq!((code_of(plan.stalled.as_ref()), plan.steps), ("NameTaken", Vec::new()));
 }

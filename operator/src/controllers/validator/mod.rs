@@ -16,6 +16,7 @@ pub mod saga;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::panic)]
 mod test_chain;
+pub mod volumes;
 
 use std::{sync::Arc, time::Duration};
 
@@ -77,7 +78,11 @@ pub async fn reconcile(validator: Arc<Validator>, context: Arc<Context>) -> Resu
     }
     let mut plan = plan::plan(&validator, &observed);
     if matches!(plan.step, Some(plan::Step::Write(..))) {
-        // A node is about to be created, with a volume, or deleted.
+        // A node is about to be created, with a volume, adopted or deleted, or a volume retired.
+        let live = observe::validator(&context, Source::Live, &validator).await?;
+        if live.is_none_or(|live| live.resource_version() != validator.resource_version()) {
+            return Ok(Action::requeue(REQUEUE_IN_PROGRESS));
+        }
         observed = observe::observe(&context, Source::Live, &validator).await?;
         plan = plan::plan(&validator, &observed);
     }

@@ -2,9 +2,10 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use bizra_proto::ceremony::decode_hex;
 use bizra_transaction::{Address, TransactionId};
 use k8s_openapi::{
-    api::core::v1::{PersistentVolumeClaim, Pod, Secret},
+    api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret},
     jiff::Timestamp,
 };
 use kube::{Api, ResourceExt as _};
@@ -16,7 +17,11 @@ use super::{
 };
 use crate::{
     api::{BizraNode, Network, Validator, ValidatorStatus},
-    controllers::{Context, ReconcileError, Source, network::owners, reading},
+    controllers::{
+        Context, ReconcileError, Source,
+        network::{genesis_of, owners},
+        reading,
+    },
     domain::{
         conditions::Reason,
         ownership::{Ownership, ownership},
@@ -77,7 +82,7 @@ fn address_of(validator: &Validator, owner: Option<&Result<OwnerKey, Reason>>) -
 /// The owner's address in the status. The operator records only addresses whose key it has read.
 pub(super) fn known_address(validator: &Validator) -> Option<Address> {
     let address = validator.status.as_ref()?.address.as_deref()?;
-    bizra_proto::ceremony::decode_hex(address).map(Address)
+    decode_hex(address).map(Address)
 }
 
 /// Rereads the validator. Returns `None` if it was deleted or recreated.
@@ -142,7 +147,7 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
     let address = address_of(validator, owner.as_ref());
     let older_duplicate = address.and_then(|address| older_duplicate(context, &namespace, validator, address));
     let pending = validator.status.as_ref().and_then(|status| status.transaction.as_ref());
-    let pending = pending.and_then(|pending| bizra_proto::ceremony::decode_hex(&pending.id)).map(TransactionId);
+    let pending = pending.and_then(|pending| decode_hex(&pending.id)).map(TransactionId);
     let candidates: Vec<Address> = ballots::candidates(&validators).map(|(owner, _)| owner).collect();
     let view = match address {
         Some(owner) => Some(ledger.owner(OwnerQuery { owner, transaction: pending, candidates: &candidates }).await),
@@ -151,7 +156,12 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
     let of_node = |claim: &str| names::node_of_claim(claim).is_some_and(|node| replacement::matters(validator, node));
     let claims: Vec<PersistentVolumeClaim> =
         reading::some_of_network(context, source, place, "the PVCs", of_node).await?;
-    let related = RelatedResources::of(validator, nodes, pods, claims);
+    let genesis: Option<ConfigMap> =
+        reading::if_watched(context, Source::Cache, &namespace, &names::genesis(of), "the genesis").await?;
+    let genesis = network.as_ref().zip(genesis).and_then(|(network, genesis)| genesis_of(network, &genesis).ok());
+    let founders = genesis.into_iter().flat_map(|(genesis, _)| genesis.validators);
+    let genesis_keys = founders.filter_map(|founder| decode_hex(&founder.public_key)).collect();
+    let related = RelatedResources { genesis_keys, ..RelatedResources::of(validator, nodes, pods, claims) };
     Ok(Observed {
         now: Timestamp::now(),
         network,

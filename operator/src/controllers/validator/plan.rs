@@ -10,16 +10,20 @@ use super::{
     probation,
     replacement::{self, NodeAssignment},
     saga::{self, DesiredState, FailureKind, Next, Operation},
+    volumes::Volumes,
 };
 use crate::{
-    api::{Network, PendingTransaction, Refusal, SagaRecord, SagaStep, Validator, ValidatorDeletionPolicy},
+    api::{
+        Network, PendingTransaction, Reconciliation, Refusal, SagaRecord, SagaStep, Validator, ValidatorDeletionPolicy,
+    },
     controllers::{jailings, signed},
     domain::{
         conditions::Reason,
-        ownership::{Ownership, ownership},
+        ownership::{Ownership, adoption, ownership},
     },
     ledger::OwnerView,
     probe::ReportedStatus,
+    resources::labels,
     runtime::{Write, named, needs_apply},
 };
 
@@ -43,7 +47,7 @@ pub enum Step {
     Prepare(Operation),
     /// Submit or resubmit the transaction recorded in the status.
     Submit(PendingTransaction),
-    /// Create, update or delete a node, and emit an Event.
+    /// Write a node or a PVC, and emit an Event.
     Write(Box<Write>, Option<Reason>),
 }
 
@@ -80,8 +84,28 @@ pub fn plan(validator: &Validator, observed: &Observed) -> Plan {
     decide(validator, observed, &mut plan);
     if validator.metadata.deletion_timestamp.is_none() {
         plan_replacement(validator, observed, &mut plan);
+        plan_record(validator, observed, &mut plan);
     }
     plan
+}
+
+/// The PVCs are updated before any other step, so that the chain never has a key that they do not identify.
+fn plan_record(validator: &Validator, observed: &Observed, plan: &mut Plan) {
+    let is_active = |network: &Network| network.spec.reconciliation == Reconciliation::Active;
+    if !own_network(validator, observed).is_some_and(is_active) || plan.assignment.is_recovered {
+        return;
+    }
+    if let Some(write) = Volumes::read(validator, observed).next_write(&plan.assignment) {
+        plan.step = Some(Step::Write(Box::new(write), None));
+    }
+}
+
+/// The validator's Network, unless it is being deleted. A Validator that a deleted Network controlled does not belong to
+/// a new one with the same name: it would wait for another chain forever, or leave a chain that is being continued.
+fn own_network<'a>(validator: &Validator, observed: &'a Observed) -> Option<&'a Network> {
+    observed.network.as_ref().filter(|network| {
+        network.metadata.deletion_timestamp.is_none() && ownership(&validator.metadata, *network) != Ownership::Former
+    })
 }
 
 /// Creating a replacement node precedes any transaction, because it takes longest. An obsolete node is deleted after
@@ -92,9 +116,26 @@ fn plan_replacement(validator: &Validator, observed: &Observed, plan: &mut Plan)
         plan.waiting = Some(Reason { code: reason.code, message: reason.message + &next });
         plan.is_done = false;
     }
-    if let Some(wanted) = &plan.assignment.wanted {
+    // A retired replacement is adopted too, so that it is deleted.
+    let volumes = Volumes::read(validator, observed);
+    let adoption = observed.related.nodes.iter().find_map(|node| {
+        let name = node.name_any();
+        let is_retired = name != validator.spec.node_ref.name && volumes.is_retired(&name);
+        let identity = labels::of_node(&validator.spec.network_ref.name, &name);
+        adoption(node, validator, &identity).filter(|_| is_retired || named(&plan.assignment.wanted, &name).is_some())
+    });
+    if let Some((write, event)) = adoption {
+        plan.step = Some(Step::Write(Box::new(write), Some(event)));
+        return;
+    }
+    for wanted in &plan.assignment.wanted {
         let name = wanted.name_any();
         let live = named(&observed.related.nodes, &name);
+        if live.is_some_and(|live| ownership(&live.metadata, validator) == Ownership::Former) {
+            let message = format!("waiting for BizraNode {name} of the previous Validator to be deleted");
+            plan.waiting = Some(Reason::new("FormerTerminating", message));
+            return;
+        }
         if live.is_some_and(|live| ownership(&live.metadata, validator) != Ownership::Ours) {
             let message = format!("BizraNode {name} is not owned by this Validator; delete or rename it");
             plan.stalled = Some(Reason::new("NameTaken", message));
@@ -108,6 +149,7 @@ fn plan_replacement(validator: &Validator, observed: &Observed, plan: &mut Plan)
                     let message = format!("created BizraNode {name} to replace a lost node");
                     let event = live.is_none().then(|| Reason::new("ReplacementCreated", message));
                     plan.step = Some(Step::Write(Box::new(write), event));
+                    return;
                 }
                 Err(error) => plan.stalled = Some(Reason::new("BuildFailed", error.to_string())),
             }
@@ -127,7 +169,7 @@ fn has_finalizer(validator: &Validator) -> bool {
 
 fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
     let is_leaving = validator.metadata.deletion_timestamp.is_some();
-    let network = observed.network.as_ref().filter(|network| network.metadata.deletion_timestamp.is_none());
+    let network = own_network(validator, observed);
     let status = validator.status.clone().unwrap_or_default();
     plan.refusal = status.refusal.filter(|refusal| Some(refusal.generation) == validator.metadata.generation);
     if is_leaving {
@@ -152,6 +194,10 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
             "Validator {older_duplicate} uses the same owner account; delete one of the two, or give this one a different owner"
         );
         plan.stalled = Some(Reason::new("OwnerInUse", message));
+        return;
+    }
+    if plan.assignment.is_recovered {
+        plan.waiting = Some(Reason::new("Starting", "the PVCs show that a replacement node serves this validator"));
         return;
     }
     let (Some(address), Some(view)) = (observed.address(validator), &observed.view) else {
@@ -215,9 +261,10 @@ fn plan_saga(
             let suspension = jailings::suspension_of(network).filter(|_| !is_jailed);
             let history = status.map(|status| status.history.as_slice()).unwrap_or_default();
             let backoff = probation::backoff(view, history).filter(|_| operation == Operation::Activate);
+            let retired = replacement::retired(validator, observed).filter(|_| operation == Operation::Rotate);
             if let Some(reason) = key_problem(observed, address) {
                 plan.stalled = Some(reason);
-            } else if let Some(reason) = suspension.or(backoff) {
+            } else if let Some(reason) = suspension.or(backoff).or(retired) {
                 plan.waiting = Some(reason);
             } else if !has_finalizer(validator) && !is_leaving {
                 plan.step = Some(Step::AddFinalizer);

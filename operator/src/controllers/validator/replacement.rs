@@ -5,7 +5,8 @@
 //! only when no validator set contains the old key. From then on, signatures from a process that still has the old key
 //! do not count.
 //!
-//! `status.node` is the current node, and `status.replacement` is the one that is taking over.
+//! `status.node` is the current node, and `status.replacement` is the one that is taking over. The PVCs keep the
+//! same record for a Validator that has lost its status: see [`super::volumes`].
 
 use bizra_proto::ceremony::decode_hex;
 use k8s_openapi::{
@@ -15,7 +16,7 @@ use k8s_openapi::{
 };
 use kube::ResourceExt as _;
 
-use super::{observe::Observed, plan::key_problem, saga};
+use super::{observe::Observed, plan::key_problem, saga, volumes::Volumes};
 use crate::{
     api::{Activity, BizraNode, BizraNodeSpec, Reconciliation, Signing, Validator, ValidatorStatus, condition},
     domain::{
@@ -24,6 +25,7 @@ use crate::{
         ownership::{Ownership, ownership},
     },
     ledger::OwnerView,
+    planted::{self, Bug},
     probe::ReportedStatus,
     resources::{controlled_by, labels, names, pod},
     runtime::named,
@@ -31,6 +33,10 @@ use crate::{
 
 /// Maximum number of replacement names to try for one node.
 const REPLACEMENTS_MAX: u32 = 1_000;
+
+/// Number of grace periods for which a node waits while its volume may be on a cordoned host. A cluster upgrade cordons
+/// the next host as soon as it has deleted one, and then waits for the replacement.
+const CORDON_PERIODS: i64 = 3;
 
 /// The nodes, pods and PVCs that are relevant to a validator.
 #[derive(Clone, Debug, Default)]
@@ -41,6 +47,8 @@ pub struct RelatedResources {
     pub pods: Vec<Pod>,
     /// PVCs of these nodes.
     pub claims: Vec<PersistentVolumeClaim>,
+    /// The consensus keys in the genesis.
+    pub genesis_keys: Vec<[u8; 32]>,
 }
 
 /// True if this is the name of the validator's node or of one of its replacements.
@@ -62,7 +70,7 @@ impl RelatedResources {
         pods.retain(|pod| matters(&pod.name_any()));
         let label = |claim: &PersistentVolumeClaim| pod::label(&claim.metadata, labels::NODE).map(str::to_owned);
         claims.retain(|claim| label(claim).is_some_and(|node| matters(&node)));
-        Self { nodes, pods, claims }
+        Self { nodes, pods, claims, genesis_keys: Vec::new() }
     }
 }
 
@@ -73,12 +81,14 @@ pub struct NodeAssignment {
     pub node: Option<String>,
     /// The value for `status.replacement`.
     pub replacement: Option<String>,
-    /// The desired replacement node.
-    pub wanted: Option<Box<BizraNode>>,
+    /// The desired replacement nodes.
+    pub wanted: Vec<BizraNode>,
     /// A node that is no longer needed.
     pub obsolete: Option<Box<BizraNode>>,
     /// Why a replacement is in progress.
     pub reason: Option<Reason>,
+    /// True if the PVCs name other nodes than the status, so that the observation is of the wrong node.
+    pub is_recovered: bool,
 }
 
 /// A name from the status, if it is still a replacement of the node in the spec.
@@ -181,12 +191,15 @@ pub fn blocker(validator: &Validator, observed: &Observed) -> Option<Reason> {
 pub fn decide(validator: &Validator, observed: &Observed) -> NodeAssignment {
     let owner = observed.address(validator).map(|address| address.0);
     let status = validator.status.clone().unwrap_or_default();
+    let in_status = (recorded(validator, status.node.as_ref()), recorded(validator, status.replacement.as_ref()));
+    let (node, replacement) = Volumes::read(validator, observed).complete(in_status.0, in_status.1);
     let mut assignment = NodeAssignment {
-        node: recorded(validator, status.node.as_ref()).map(str::to_owned),
-        replacement: recorded(validator, status.replacement.as_ref()).map(str::to_owned),
+        node: node.map(str::to_owned),
+        replacement: replacement.map(str::to_owned),
+        is_recovered: (node, replacement) != in_status,
         ..NodeAssignment::default()
     };
-    let view = observed.view.as_ref().and_then(|view| view.as_ref().ok());
+    let view = observed.view.as_ref().and_then(|view| view.as_ref().ok()).filter(|_| !assignment.is_recovered);
     if let (Some(replacement), Some(owner), Some(view), ReportedStatus::Status(polled)) =
         (&assignment.replacement, &owner, view, &observed.reported)
         && decode_hex(&polled.public_key).is_some_and(|key: [u8; 32]| is_effective(view, owner, &key))
@@ -195,7 +208,8 @@ pub fn decide(validator: &Validator, observed: &Observed) -> NodeAssignment {
         assignment.replacement = None;
     }
     let source = target_node(validator);
-    if let Some(lost) = lost(validator, observed, source)
+    if let Some(lost) = lost(validator, observed, source).or_else(|| retired(validator, observed))
+        && !assignment.is_recovered
         && validator.metadata.deletion_timestamp.is_none()
         && blocker(validator, observed).is_none()
         && can_finalize_rotation(observed)
@@ -208,8 +222,9 @@ pub fn decide(validator: &Validator, observed: &Observed) -> NodeAssignment {
         let message = format!("BizraNode {replacement} is replacing {}, whose host is lost", present(validator));
         assignment.reason.get_or_insert_with(|| Reason::new("ReplacingNode", message));
     }
-    let needed = assignment.replacement.as_ref().or(assignment.node.as_ref());
-    assignment.wanted = needed.and_then(|name| build(validator, observed, name)).map(Box::new);
+    // The current node comes first, because the quorum that finalizes a rotation may need it.
+    let needed = assignment.node.iter().chain(&assignment.replacement);
+    assignment.wanted = needed.filter_map(|name| build(validator, &observed.related, name)).collect();
     let is_needed = |node: &&BizraNode| {
         let name = node.name_any();
         [&assignment.node, &assignment.replacement].into_iter().flatten().any(|needed| *needed == name)
@@ -219,6 +234,26 @@ pub fn decide(validator: &Validator, observed: &Observed) -> NodeAssignment {
     });
     assignment.obsolete = ours.find(|node| !is_needed(node)).cloned().map(Box::new);
     assignment
+}
+
+/// True if the chain is known to have registered the key of the target node.
+pub fn is_key_registered(observed: &Observed) -> bool {
+    let (Some(Ok(view)), Some(polled)) = (&observed.view, observed.reported.status()) else { return false };
+    hex::encode(&view.validator.consensus_key) == polled.public_key
+}
+
+/// Why the validator must not rotate to the target node's key: the chain has already rotated away from it. The host of
+/// that key was given up, and another copy of the key may still be running there.
+pub fn retired(validator: &Validator, observed: &Observed) -> Option<Reason> {
+    let node = target_node(validator);
+    let chain = &observed.view.as_ref()?.as_ref().ok()?.validator;
+    let is_active = chain.status == saga::ACTIVE && chain.node_name == validator.spec.node_ref.name;
+    let key = decode_hex(&observed.reported.status()?.public_key)?;
+    let was_used = observed.related.genesis_keys.contains(&key) || Volumes::read(validator, observed).is_retired(node);
+    let message =
+        format!("BizraNode {node} has a retired key and no PVC holds the registered one; it needs a replacement");
+    let is_retired = is_active && was_used && chain.consensus_key != key;
+    (is_retired && !planted::is(Bug::VolumesUnread)).then(|| Reason::new("ReplacingNode", message))
 }
 
 /// True if the network has a quorum without the node, which a rotation needs, and is neither paused nor hibernated.
@@ -233,8 +268,9 @@ fn can_finalize_rotation(observed: &Observed) -> bool {
 fn lost(validator: &Validator, observed: &Observed, node: &str) -> Option<Reason> {
     let pod = named(&observed.related.pods, node)?;
     let loss =
-        hosts::loss(pod).filter(|loss| loss.is_certain || matches!(observed.reported, ReportedStatus::Unknown(_)))?;
-    let grace = SignedDuration::from_secs(i64::from(validator.spec.host_grace_seconds));
+        hosts::loss(pod).filter(|loss| loss.is_certain || matches!(observed.reported, ReportedStatus::Unknown(_)));
+    let (loss, periods) = loss.map(|loss| (loss, 1)).or_else(|| Some((hosts::possible_loss(pod)?, CORDON_PERIODS)))?;
+    let grace = SignedDuration::from_secs(i64::from(validator.spec.host_grace_seconds) * periods);
     if observed.now.duration_since(loss.since) < grace {
         return None;
     }
@@ -243,7 +279,7 @@ fn lost(validator: &Validator, observed: &Observed, node: &str) -> Option<Reason
 }
 
 /// The first unused name, or the name of a replacement that was created but not recorded. A name with a leftover PVC is
-/// skipped: it would hold a previous key, which the chain does not accept again.
+/// skipped: it would hold a previous key, to which the validator must not return.
 fn free_name(validator: &Validator, observed: &Observed) -> Option<String> {
     let related = &observed.related;
     let lost = target_node(validator);
@@ -264,9 +300,9 @@ fn free_name(validator: &Validator, observed: &Observed) -> Option<String> {
 }
 
 /// Builds a copy of the node in the spec under another name. Later changes to that node are copied too.
-fn build(validator: &Validator, observed: &Observed, name: &str) -> Option<BizraNode> {
+pub fn build(validator: &Validator, related: &RelatedResources, name: &str) -> Option<BizraNode> {
     let of_spec = &validator.spec.node_ref.name;
-    let source = named(&observed.related.nodes, of_spec)?;
+    let source = named(&related.nodes, of_spec)?;
     let network = &validator.spec.network_ref;
     let mut all_labels = labels::of_node(&network.name, name);
     all_labels.insert(labels::COMPONENT.to_owned(), labels::Component::Validator.label().to_owned());

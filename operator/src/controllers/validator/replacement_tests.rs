@@ -10,6 +10,7 @@ use crate::{
         validator::{
             plan::{Plan, Step, plan, tests as plans},
             saga::Operation,
+            volumes::Role,
         },
     },
     runtime::Write,
@@ -51,7 +52,8 @@ fn observed() -> Observed {
         |type_: &str, status: &str| json!({"type": type_, "status": status, "lastTransitionTime": now()});
     let status = json!({"conditions": [pod_condition("ContainersReady", "True"), pod_condition("Ready", "False")]});
     pod.status = Some(serde_json::from_value(status).unwrap());
-    observed.related = RelatedResources { nodes: vec![node(0)], pods: vec![pod], claims: vec![claim_of(0)] };
+    observed.related =
+        RelatedResources { nodes: vec![node(0)], pods: vec![pod], claims: Vec::new(), genesis_keys: vec![OLD] };
     observed.reported = ReportedStatus::Unknown("timed out".to_owned());
     observed
 }
@@ -123,7 +125,7 @@ fn a_name_with_a_former_key_on_its_volume_is_not_used_again() {
     let mut observed = later(observed(), 300);
     let mut claim = claim_of(1);
     claim.metadata.name = Some(names::claim("demo-v0-r1"));
-    observed.related.claims.push(claim);
+    observed.related.claims.push(with_role(claim, Role::Retired));
     assert_eq!(plan(&fresh, &observed).assignment.replacement.as_deref(), Some("demo-v0-r2"));
     // A replacement that an operator created but failed to record is reused.
     let mut unrecorded = later(self::observed(), 300);
@@ -208,4 +210,83 @@ fn a_key_is_replaceable_only_if_its_validator_can_rotate_it() {
     assert!(!may_rotate(&able(false), "demo-v0"));
     assert!(!may_rotate(&validator(&json!({})), "demo-v0"));
     assert!(!may_rotate(&deleting(able(true)), "demo-v0"));
+}
+
+fn with_role(mut claim: PersistentVolumeClaim, role: Role) -> PersistentVolumeClaim {
+    let record = [(labels::VALIDATOR, "fifth"), (labels::VOLUME_ROLE, role.name())];
+    claim.annotations_mut().extend(record.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    claim
+}
+
+/// An observation with these PVCs, in which no pod runs and the chain is halted.
+fn halted(volumes: &[(&str, Option<Role>)]) -> Observed {
+    let mut observed = observed();
+    observed.related.pods.clear();
+    observed.view = Some(Err(crate::ledger::LedgerError::TooFew));
+    for (node, role) in volumes {
+        let mut claim = claim_of(0);
+        claim.metadata.name = Some(names::claim(node));
+        observed.related.claims.push(role.map_or(claim.clone(), |role| with_role(claim, role)));
+    }
+    observed
+}
+
+#[test]
+fn the_pvcs_identify_the_nodes_of_a_validator_whose_status_is_lost_or_outdated() {
+    use Role::{Current, Replacement, Retired};
+    let nodes = |status: Value, volumes: &[(&str, Option<Role>)]| {
+        let NodeAssignment { node, replacement, .. } = plan(&validator(&status), &halted(volumes)).assignment;
+        format!("{} {}", node.unwrap_or_default(), replacement.unwrap_or_default())
+    };
+    let twice = [("demo-v0", Some(Retired)), ("demo-v0-r1", Some(Current)), ("demo-v0-r2", Some(Retired))];
+    assert_eq!(nodes(json!({}), &twice), "demo-v0-r1 ");
+    assert_eq!(nodes(json!({"node": "demo-v0-r2"}), &twice), "demo-v0-r1 ");
+    assert_eq!(nodes(json!({"replacement": "demo-v0-r1"}), &twice), "demo-v0-r1 ");
+    let moving = [("demo-v0-r1", Some(Current)), ("demo-v0-r2", Some(Replacement))];
+    assert_eq!(nodes(json!({}), &moving), "demo-v0-r1 demo-v0-r2");
+    // An earlier operator recorded nothing, so the chain must confirm the newest volume.
+    assert_eq!(nodes(json!({}), &[("demo-v0", None), ("demo-v0-r9", None), ("demo-v0-r10", None)]), " demo-v0-r10");
+    assert_eq!(nodes(json!({}), &[("demo-v0", Some(Current))]), " ");
+
+    assert_eq!(step(&plan(&validator(&json!({})), &halted(&twice))), "apply BizraNode default/demo-v0-r1");
+    let mut other = validator(&json!({}));
+    other.metadata.name = Some("sixth".to_owned());
+    assert_eq!(plan(&other, &halted(&twice)).assignment.node, None, "the PVCs serve another Validator");
+}
+
+#[test]
+fn a_validator_gets_a_new_node_instead_of_rotating_to_a_retired_key() {
+    // The key is known to be retired from the genesis, or from its PVC.
+    for (key, role) in [(OLD, Role::Current), ([9; 32], Role::Retired)] {
+        let mut observed = observed();
+        observed.related.pods.clear();
+        observed.related.claims = vec![with_role(claim_of(0), role)];
+        observed.reported = reporting(key);
+        plans::view(&mut observed).validator.consensus_key = NEW.to_vec();
+        assert_eq!(step(&plan(&validator(&json!({})), &observed)), "apply BizraNode default/demo-v0-r1");
+        observed.network.as_mut().unwrap().status = None;
+        assert_eq!(step(&plan(&validator(&json!({})), &observed)), "None", "there is no quorum");
+    }
+}
+
+#[test]
+fn a_node_is_replaced_later_while_a_cluster_upgrade_keeps_a_host_cordoned() {
+    let mut observed = observed();
+    let message = "0/4 nodes are available: 1 node(s) were unschedulable, 3 node(s) had volume node affinity conflict.";
+    let waits = json!({"conditions": [{
+        "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message, "lastTransitionTime": now(),
+    }]});
+    observed.related.pods[0].status = serde_json::from_value(waits).unwrap();
+    let observed = later(observed, 899);
+    assert_eq!(plan(&validator(&json!({})), &observed).assignment.replacement, None);
+    assert!(plan(&validator(&json!({})), &later(observed, 900)).assignment.replacement.is_some());
+}
+
+#[test]
+fn the_validator_of_a_deleted_network_does_not_leave_the_chain_of_its_successor() {
+    let mut former = deleting(validator(&json!({})));
+    let mut network = observed().network.unwrap();
+    network.metadata.uid = Some("network-0".to_owned());
+    former.metadata.owner_references = Some(vec![controlled_by(&network)]);
+    assert_eq!(plan(&former, &observed()).step, Some(Step::RemoveFinalizer));
 }

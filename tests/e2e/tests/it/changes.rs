@@ -250,7 +250,7 @@ async fn changed_resources_and_pod_labels_roll_out() -> Outcome {
 }
 
 /// Drains a host with `kubectl drain`. Returns the output as an error if the drain fails.
-async fn drain(host: &str, seconds: u32) -> (Cordon, Result<(), String>) {
+pub(crate) async fn drain(host: &str, seconds: u32) -> (Cordon, Result<(), String>) {
     let line = ["drain", host, "--ignore-daemonsets", "--delete-emptydir-data", &format!("--timeout={seconds}s")]
         .map(str::to_owned);
     let cordon = Cordon::of(host);

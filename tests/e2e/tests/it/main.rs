@@ -18,6 +18,7 @@ mod on_kubernetes;
 mod platforms;
 mod read_models;
 mod readme;
+mod recovery;
 mod replacement;
 mod resilience;
 mod rollback;

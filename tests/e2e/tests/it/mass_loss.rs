@@ -16,10 +16,6 @@ const LOST: [&str; 2] = ["demo-v2", "demo-v3"];
 #[ignore = "takes minutes; make test-all runs it"]
 async fn owners_restart_a_chain_that_has_lost_half_its_power_by_the_commands_of_the_runbook()
 -> Result<(), ScenarioError> {
-    let page = fs::read_to_string(from_root("docs/runbooks/mass-loss.md")).unwrap();
-    let blocks = commands(&page);
-    let [stop, keys, start] = blocks.as_slice() else { panic!("unexpected command blocks in the page: {blocks:#?}") };
-
     let scenario = Scenario::start("mass-loss").await?;
     scenario.apply(&small_network("mass-loss-1")?).await?;
     scenario.wait_ready("demo", 120).await?;
@@ -46,6 +42,20 @@ async fn owners_restart_a_chain_that_has_lost_half_its_power_by_the_commands_of_
     let height = scenario.height(survivor).await?;
     let hash = scenario.block_hash(survivor, height).await?;
 
+    scenario.wait_condition("demo", "Stalled", "QuorumLost", 60).await?;
+    restart_chain(&scenario, "docs/runbooks/mass-loss.md");
+    scenario.wait_ready("demo", 180).await?;
+    scenario.wait_height("demo-v3", height + 20, 60).await?;
+    for node in ["demo-v0", "demo-v1", "demo-v2", "demo-v3"] {
+        assert_eq!(scenario.block_hash(node, height).await?, hash, "{node}");
+    }
+    scenario.remove().await
+}
+
+/// Runs the three command blocks of a page, and between them drafts and signs the document as the owners would.
+pub(crate) fn restart_chain(scenario: &Scenario, page: &str) {
+    let blocks = commands(&fs::read_to_string(from_root(page)).unwrap());
+    let [stop, keys, start] = blocks.as_slice() else { panic!("unexpected command blocks in the page: {blocks:#?}") };
     let directory = tempfile::tempdir().unwrap();
     let mut shell = Shell::open(directory.path(), "shell");
     // The binaries are in the parent of the test executable's directory.
@@ -78,10 +88,4 @@ async fn owners_restart_a_chain_that_has_lost_half_its_power_by_the_commands_of_
     for command in start {
         shell.run(command);
     }
-    scenario.wait_ready("demo", 180).await?;
-    scenario.wait_height("demo-v3", height + 20, 60).await?;
-    for node in ["demo-v0", "demo-v1", "demo-v2", "demo-v3"] {
-        assert_eq!(scenario.block_hash(node, height).await?, hash, "{node}");
-    }
-    scenario.remove().await
 }

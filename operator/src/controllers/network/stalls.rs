@@ -1,0 +1,53 @@
+//! Finds the faults of a network's validators that only a person can resolve, so that the Network reports them.
+//! Performs no I/O. None of them blocks the Network's own plan.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::ResourceExt as _;
+
+use super::{observe::Observed, report::Validator};
+use crate::{
+    api::{Network, condition},
+    domain::{
+        conditions::{Reason, find},
+        ownership::{Ownership, ownership},
+    },
+};
+
+/// The first such fault, with its remedy.
+pub(super) fn stall(network: &Network, observed: &Observed, validators: &[Validator<'_>]) -> Option<Reason> {
+    let of_nodes = || {
+        let mut nodes = validators.iter().filter_map(|validator| validator.node);
+        nodes.find_map(|node| quote("BizraNode", node, &node.status.as_ref()?.conditions))
+    };
+    let of_validators = || {
+        let mut ours = observed.validators.iter().filter(|one| ownership(&one.metadata, network) == Ownership::Ours);
+        ours.find_map(|validator| quote("Validator", validator, &validator.status.as_ref()?.conditions))
+    };
+    lost_keys(network, validators).or_else(of_nodes).or_else(of_validators)
+}
+
+/// The object's own `Stalled` condition, if it is true for the current spec.
+fn quote(kind: &str, object: &impl kube::Resource, conditions: &[Condition]) -> Option<Reason> {
+    let stalled = find(conditions, condition::STALLED)?;
+    let is_current = stalled.status == "True" && stalled.observed_generation == object.meta().generation;
+    is_current.then(|| Reason::new(&stalled.reason, format!("{kind} {}: {}", object.name_any(), stalled.message)))
+}
+
+/// Reports that the keys of a third of the power cannot sign. No rotation can then be finalized.
+fn lost_keys(network: &Network, validators: &[Validator<'_>]) -> Option<Reason> {
+    let is_refused = |validator: &&Validator<'_>| {
+        let ready = validator.status().and_then(|status| find(&status.conditions, condition::READY));
+        ready.is_some_and(|ready| matches!(ready.reason.as_str(), "SigningRecordRefused" | "QuorumLost"))
+    };
+    let is_lost = |validator: &&Validator<'_>| validator.seat > 0 && (validator.power == 0 || is_refused(validator));
+    let lost: Vec<&Validator<'_>> = validators.iter().filter(is_lost).collect();
+    let power: u128 = lost.iter().map(|validator| validator.seat).sum();
+    let total: u128 = validators.iter().map(|validator| validator.seat).sum();
+    let names: Vec<&str> = lost.iter().map(|validator| validator.name).collect();
+    let message = format!(
+        "the keys of {} (power {power} of {total}) are lost or on restored volumes, so no block can be finalized; keep all PVCs; reattach the original volumes if they exist, or else restart the chain: set spec.activity to Hibernated and run `kubectl bizra recover {}` (docs/restore.md)",
+        names.join(", "),
+        network.name_any(),
+    );
+    (power > 0 && power * 3 >= total).then(|| Reason::new("QuorumLost", message))
+}

@@ -1,0 +1,124 @@
+//! Records on each PVC which Validator it serves, and reads that record back. Performs no I/O.
+//!
+//! A Validator's status is lost when its Network is applied again or restored from a backup. The PVCs remain, and one
+//! of them holds the key that has the voting power. They must identify it without the chain, which may be halted until
+//! that node starts.
+
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::ResourceExt as _;
+use serde_json::json;
+
+use super::{
+    observe::Observed,
+    replacement::{NodeAssignment, is_key_registered, present, target_node},
+};
+use crate::{
+    api::Validator,
+    planted::{self, Bug},
+    resources::{labels, names, pod},
+    runtime::{Write, named},
+};
+
+/// What a volume is to its Validator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Role {
+    /// Another volume has taken over. The validator never rotates back to this volume's key.
+    Retired,
+    /// Its node is taking over.
+    Replacement,
+    /// Its node validates.
+    Current,
+}
+
+impl Role {
+    /// Every role.
+    pub const ALL: [Self; 3] = [Self::Retired, Self::Replacement, Self::Current];
+
+    /// The value of the annotation.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Retired => "retired",
+            Self::Replacement => "replacement",
+            Self::Current => "current",
+        }
+    }
+}
+
+/// The PVC of the node in a Validator's spec, or of one of its replacements.
+struct Volume<'a> {
+    claim: &'a PersistentVolumeClaim,
+    node: &'a str,
+    /// `None` on a new PVC, and on one that an earlier release of the operator left.
+    role: Option<Role>,
+}
+
+/// The volumes of a validator, without those that serve another Validator.
+pub struct Volumes<'a> {
+    validator: &'a Validator,
+    all: Vec<Volume<'a>>,
+    /// True if no replacement is in progress, and the chain has registered the key of the current node.
+    is_confirmed: bool,
+}
+
+impl<'a> Volumes<'a> {
+    /// Reads the record from the validator's related PVCs.
+    pub fn read(validator: &'a Validator, observed: &'a Observed) -> Self {
+        let volume = |claim: &'a PersistentVolumeClaim| {
+            let node = names::node_of_claim(claim.metadata.name.as_deref()?)?;
+            let annotation = |key| pod::annotation(&claim.metadata, key);
+            // A user's own node may happen to have the name of a replacement.
+            let is_unrelated = node != validator.spec.node_ref.name
+                && named(&observed.related.nodes, node)
+                    .is_some_and(|node| pod::annotation(&node.metadata, labels::REPLACES).is_none());
+            let is_own = !is_unrelated && annotation(labels::VALIDATOR).is_none_or(|name| name == validator.name_any());
+            let role = Role::ALL.into_iter().find(|role| Some(role.name()) == annotation(labels::VOLUME_ROLE));
+            let is_read = is_own && claim.metadata.deletion_timestamp.is_none() && !planted::is(Bug::VolumesUnread);
+            is_read.then_some(Volume { claim, node, role })
+        };
+        let is_confirmed = present(validator) == target_node(validator) && is_key_registered(observed);
+        Self { validator, all: observed.related.claims.iter().filter_map(volume).collect(), is_confirmed }
+    }
+
+    /// True if another volume has taken over from this node's.
+    pub fn is_retired(&self, node: &str) -> bool {
+        self.all.iter().any(|volume| volume.node == node && volume.role == Some(Role::Retired))
+    }
+
+    /// The newest replacement volume with this role.
+    fn newest(&self, role: Option<Role>) -> Option<&'a str> {
+        let replaces = |volume: &&Volume<'_>| volume.role == role && volume.node != self.validator.spec.node_ref.name;
+        let age = |volume: &&Volume<'a>| (volume.claim.creation_timestamp(), volume.node.len(), volume.node);
+        self.all.iter().filter(replaces).max_by_key(age).map(|volume| volume.node)
+    }
+
+    /// Completes the current node and the replacement that the status names, and corrects an outdated status. A volume
+    /// without a record is only taken as a replacement, so it runs beside the original until the chain confirms its key.
+    pub fn complete(&self, node: Option<&'a str>, replacement: Option<&'a str>) -> (Option<&'a str>, Option<&'a str>) {
+        let in_use = |name: &&str| !self.is_retired(name);
+        let node = node.filter(in_use).or_else(|| self.newest(Some(Role::Current))).or(node);
+        let is_other = |name: &&str| Some(*name) != node;
+        let recorded = || self.newest(Some(Role::Replacement)).filter(is_other);
+        let unrecorded = || self.newest(None).filter(|_| node.is_none() && !self.is_confirmed);
+        (node, replacement.filter(in_use).filter(is_other).or_else(recorded).or_else(unrecorded))
+    }
+
+    /// The next write that brings the record in line with the assignment. Volumes are retired first, so that no two
+    /// ever have the same role.
+    pub fn next_write(&self, assignment: &NodeAssignment) -> Option<Write> {
+        let current = assignment.node.as_ref().unwrap_or(&self.validator.spec.node_ref.name);
+        let wanted = |volume: &Volume<'_>| {
+            if volume.node == current {
+                (volume.role != Some(Role::Retired) || self.is_confirmed).then_some(Role::Current)
+            } else if Some(volume.node) == assignment.replacement.as_deref() {
+                Some(Role::Replacement)
+            } else {
+                (volume.role.is_some() || assignment.node.is_some() || self.is_confirmed).then_some(Role::Retired)
+            }
+        };
+        let changes = self.all.iter().filter_map(|volume| Some((wanted(volume)?, volume)));
+        let (role, volume) =
+            changes.filter(|(role, volume)| volume.role != Some(*role)).min_by_key(|(role, _)| *role)?;
+        let annotations = json!({labels::VALIDATOR: self.validator.name_any(), labels::VOLUME_ROLE: role.name()});
+        Some(Write::merge(volume.claim, json!({"metadata": {"annotations": annotations}})))
+    }
+}
