@@ -14,7 +14,7 @@ use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
 use bizra_simplex::block::{Block, Boundary, CHECKPOINT_INTERVAL};
 use bizra_simplex::types::{Digest, Epoch, Height, Power, Signature, ValidatorIndex, View};
-use bizra_simplex::{Certificate, Contradiction, Protocol, Record, SignedVote, Version, Vote, VoteKind};
+use bizra_simplex::{Certificate, ConflictingVotes, Protocol, Record, SignedVote, Version, Vote, VoteKind};
 use bizra_transaction::{Address, ChainId, Equivocation, KeyProof, Operation, Terms, TraceId, Transfer};
 use bytes::Bytes;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
@@ -76,7 +76,7 @@ pub(crate) struct TestChain {
     nonces: [u64; 16],
     earlier: Option<Bytes>,
     /// The equivocation that the block at each height reports.
-    pub(crate) reports: BTreeMap<u64, Contradiction>,
+    pub(crate) reports: BTreeMap<u64, ConflictingVotes>,
     /// The height whose block is proposed by a validator other than the leader.
     pub(crate) usurped: Option<u64>,
     /// Not finalized yet.
@@ -116,7 +116,7 @@ impl TestChain {
             nonces: [0; 16],
             earlier: None,
             // This report would jail a third of the power, so it is rejected.
-            reports: BTreeMap::from([(42, contradiction(0, 2))]),
+            reports: BTreeMap::from([(42, conflicting_votes(0, 2))]),
             usurped: None,
             pending: Vec::new(),
             folder,
@@ -221,7 +221,7 @@ impl TestChain {
             time_milliseconds: height.0,
             checkpoint,
             boundary,
-            contradictions: self.reports.get(&height.0).copied().into_iter().collect(),
+            equivocations: self.reports.get(&height.0).copied().into_iter().collect(),
             proposer: if self.usurped == Some(height.0) { ValidatorIndex((leader.0 + 1) % 4) } else { leader },
             signals: Protocol::LATEST.version(),
             batches: batches.iter().map(|batch| batch.digest(GENESIS_HASH)).collect(),
@@ -379,7 +379,7 @@ impl TestChain {
         let public_key = PublicKey(self.ledger.validators_of_epoch(epoch.0).unwrap().members[0].consensus_key);
         let other = Vote { digest: Digest([1; 32]), ..vote.vote };
         let signature = Signature(self.signer(epoch, 0).sign(&other.signed_bytes(GENESIS_HASH)).into());
-        let evidence = Contradiction::new(vote, SignedVote { vote: other, signer, signature });
+        let evidence = ConflictingVotes::new(vote, SignedVote { vote: other, signer, signature });
         let mut writes = self.database.writes();
         self.blocks.put_record(&mut writes, &Record::Block(block)).unwrap();
         self.blocks.put_record(&mut writes, &Record::Certificate(certificate)).unwrap();
@@ -391,10 +391,10 @@ impl TestChain {
 }
 
 /// Two conflicting votes in one view, signed by the genesis validator with this index.
-pub(crate) fn contradiction(epoch: u64, signer: u16) -> Contradiction {
+pub(crate) fn conflicting_votes(epoch: u64, signer: u16) -> ConflictingVotes {
     let Equivocation { first, second, .. } = equivocation(101 + signer as u8, epoch);
     let by_signer = |(vote, signature)| SignedVote { vote, signer: ValidatorIndex(signer), signature };
-    Contradiction::new(by_signer(first), by_signer(second))
+    ConflictingVotes::new(by_signer(first), by_signer(second))
 }
 
 fn equivocation(consensus: u8, epoch: u64) -> Equivocation {

@@ -3,7 +3,7 @@
 
 use bizra_simplex::types::{Digest, Epoch, Height, Signature, ValidatorIndex, View};
 use bizra_simplex::{
-    Block, Boundary, CONTRADICTIONS_MAX, Certificate, Checkpoint, Contradiction, Message, Proposal, SignedVote,
+    Block, Boundary, Certificate, Checkpoint, ConflictingVotes, EQUIVOCATIONS_MAX, Message, Proposal, SignedVote,
     VALIDATORS_MAX, Version, Vote, VoteKind,
 };
 use bytes::Bytes;
@@ -153,10 +153,10 @@ impl Reader {
         }
         let batches = (0..count).map(|_| self.digest()).collect::<Result<_, _>>()?;
         let count = usize::from(self.u8()?);
-        if count > CONTRADICTIONS_MAX {
-            return Err(DecodeError::Bounds("contradictions of a block"));
+        if count > EQUIVOCATIONS_MAX {
+            return Err(DecodeError::Bounds("equivocations of a block"));
         }
-        let contradictions = (0..count).map(|_| self.contradiction()).collect::<Result<_, _>>()?;
+        let equivocations = (0..count).map(|_| self.equivocation()).collect::<Result<_, _>>()?;
         Ok(Block {
             epoch,
             height,
@@ -168,13 +168,13 @@ impl Reader {
             checkpoint,
             boundary,
             batches,
-            contradictions,
+            equivocations,
         })
     }
 
     /// An equivocation report.
-    pub fn contradiction(&mut self) -> Result<Contradiction, DecodeError> {
-        Ok(Contradiction { first: self.signed_vote()?, second: self.signed_vote()? })
+    pub fn equivocation(&mut self) -> Result<ConflictingVotes, DecodeError> {
+        Ok(ConflictingVotes { first: self.signed_vote()?, second: self.signed_vote()? })
     }
 
     /// A consensus message.
@@ -273,8 +273,8 @@ impl Write for Vec<u8> {
         for batch in &block.batches {
             self.extend_from_slice(&batch.0);
         }
-        self.push(block.contradictions.len() as u8);
-        for report in &block.contradictions {
+        self.push(block.equivocations.len() as u8);
+        for report in &block.equivocations {
             self.put_signed_vote(&report.first);
             self.put_signed_vote(&report.second);
         }

@@ -6,7 +6,7 @@ use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Digest, Epoch, Height, Millis, Signature, View};
 use bizra_simplex::{
-    Anchor, Block, Certificate, Config, Contradiction, Effect, Event, Message, Protocol, Record, SignedVote, State,
+    Anchor, Block, Certificate, Config, ConflictingVotes, Effect, Event, Message, Protocol, Record, SignedVote, State,
     Timing, Version, Vote, VoteKind, Want,
 };
 use bytes::Bytes;
@@ -203,7 +203,7 @@ pub struct Driver<D, K> {
     pub(crate) undecided: BTreeMap<Digest, PendingBlock>,
     pub(crate) forwarding: Forwarding,
     /// Equivocations that a block may still report (V7), by signing key and epoch.
-    pub(crate) evidence: BTreeMap<(PublicKey, Epoch), Contradiction>,
+    pub(crate) evidence: BTreeMap<(PublicKey, Epoch), ConflictingVotes>,
     pub(crate) next_sequence: u64,
     pub(crate) reminder: Reminder,
     leader_clock: LeaderClock,
@@ -489,7 +489,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 let waits = boundary.is_none() && next >= self.core.config().cutoff;
                 let checkpoint =
                     if waits { None } else { self.execution.checkpoint_at(&self.disk, next)? }.unwrap_or_default();
-                let contradictions = self.reportable(&ancestors)?;
+                let equivocations = self.reportable(&ancestors)?;
                 let parent_time = self.core.block(parent).map_or(0, |parent| parent.time_milliseconds);
                 let turn = (self.core.config().epoch, view);
                 let time_milliseconds = self.leader_clock.propose(self.now, self.wall_milliseconds, turn, parent_time);
@@ -500,7 +500,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                     time_milliseconds,
                     checkpoint,
                     boundary,
-                    contradictions,
+                    equivocations,
                 });
             }
             // D2, D3, H1, V7.
@@ -522,7 +522,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             // V6.
             Effect::Evidence(first, second) => {
                 if let Some(key) = self.roster().and_then(|roster| roster.key(first.signer)) {
-                    self.accuse(key, Contradiction::new(first, second));
+                    self.accuse(key, ConflictingVotes::new(first, second));
                 }
             }
         }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use bizra_simplex::block::{CHECKPOINT_INTERVAL, CHECKPOINT_LAG_MAX, CONTRADICTION_EPOCHS};
+use bizra_simplex::block::{CHECKPOINT_INTERVAL, CHECKPOINT_LAG_MAX, EQUIVOCATION_EPOCHS};
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Digest, Epoch};
 use bizra_simplex::{Anchor, Block, Boundary, Certificate, Config, Message, Protocol, Record, State};
@@ -20,7 +20,7 @@ const EARLY_MESSAGES_MAX: usize = 64;
 
 /// The number of previous epochs whose validators are kept. A block can order batches of the preceding epoch and can
 /// await execution into the following one. It can also report equivocations from this many epochs (V7).
-const EPOCHS_KEPT: u64 = CONTRADICTION_EPOCHS;
+const EPOCHS_KEPT: u64 = EQUIVOCATION_EPOCHS;
 
 /// The maximum size of the next-epoch batches buffered for one peer, which is what an origin sends in a second under
 /// full load. Further batches are dropped and fetched later.

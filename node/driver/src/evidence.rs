@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::Epoch;
-use bizra_simplex::{Block, CONTRADICTIONS_MAX, Contradiction, SignedVote};
+use bizra_simplex::{Block, ConflictingVotes, EQUIVOCATIONS_MAX, SignedVote};
 
 use crate::driver::{Destination, Driver};
 use crate::ports::{Change, Disk, DiskError, Keys, PublicKey};
@@ -15,7 +15,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// Handles two votes that a peer claims are in conflict. The claim is untrusted, so both signatures are verified.
     /// One equivocation for each key and epoch is enough.
     pub(crate) fn receive_evidence(&mut self, first: SignedVote, second: SignedVote) {
-        let report = Contradiction::new(first, second);
+        let report = ConflictingVotes::new(first, second);
         let Some(key) = self.contradicting_key(&report) else { return };
         if !self.evidence.contains_key(&(key, report.of().0)) && self.is_signed_by(key, &report) {
             self.accuse(key, report);
@@ -23,19 +23,19 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     }
 
     /// Returns the signer's key if the evidence is well formed and concerns a validator of a recent epoch.
-    fn contradicting_key(&self, report: &Contradiction) -> Option<PublicKey> {
+    fn contradicting_key(&self, report: &ConflictingVotes) -> Option<PublicKey> {
         let (epoch, signer) = report.of();
         self.rosters.get(&epoch).filter(|_| report.is_well_formed())?.key(signer)
     }
 
-    fn is_signed_by(&self, key: PublicKey, report: &Contradiction) -> bool {
+    fn is_signed_by(&self, key: PublicKey, report: &ConflictingVotes) -> bool {
         let check = |vote: &SignedVote| (key, self.signed_bytes(vote), vote.signature);
         self.keys.verify(&[check(&report.first), check(&report.second)])
     }
 
     /// Records an equivocation whose signatures are verified.
-    pub(crate) fn accuse(&mut self, key: PublicKey, report: Contradiction) {
-        let Contradiction { first, second } = report;
+    pub(crate) fn accuse(&mut self, key: PublicKey, report: ConflictingVotes) {
+        let ConflictingVotes { first, second } = report;
         if self.evidence.insert((key, report.of().0), report).is_none() {
             self.turn.push_change(Change::Evidence(key, first, second));
             self.turn.send(Destination::All, PeerMessage::Evidence(first, second));
@@ -44,30 +44,30 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     }
 
     /// V7: returns the equivocations that a block on these ancestors should report, in ascending order.
-    pub(crate) fn reportable(&self, ancestors: &[Block]) -> Result<Vec<Contradiction>, DiskError> {
+    pub(crate) fn reportable(&self, ancestors: &[Block]) -> Result<Vec<ConflictingVotes>, DiskError> {
         let mut chosen = Vec::new();
-        if self.core.config().protocol.rules().contradictions_max == 0 {
+        if self.core.config().protocol.rules().equivocations_max == 0 {
             return Ok(chosen);
         }
-        let above = ancestors.iter().flat_map(|block| &block.contradictions);
+        let above = ancestors.iter().flat_map(|block| &block.equivocations);
         let mut named: BTreeSet<PublicKey> = above.filter_map(|report| self.contradicting_key(report)).collect();
         for ((key, _), report) in &self.evidence {
             // A key that was reported in the previous epoch may be punished when that block is executed, so the leader
             // waits.
-            if chosen.len() < CONTRADICTIONS_MAX && !named.contains(key) && !self.is_reported(*key, true)? {
+            if chosen.len() < EQUIVOCATIONS_MAX && !named.contains(key) && !self.is_reported(*key, true)? {
                 named.insert(*key);
                 chosen.push(*report);
             }
         }
-        chosen.sort_unstable_by_key(Contradiction::of);
+        chosen.sort_unstable_by_key(ConflictingVotes::of);
         Ok(chosen)
     }
 
     /// V7: returns true if every report in the block is valid, unique, and new to the finalized chain. The reports are
     /// stored, so that this node can repeat them if the block is not finalized.
     pub(crate) fn verify_reports(&mut self, block: &Block) -> Result<bool, DiskError> {
-        let mut proven: Vec<(PublicKey, Contradiction)> = Vec::new();
-        for report in &block.contradictions {
+        let mut proven: Vec<(PublicKey, ConflictingVotes)> = Vec::new();
+        for report in &block.equivocations {
             let Some(key) = self.contradicting_key(report) else { return Ok(false) };
             let known = self.evidence.get(&(key, report.of().0)) == Some(report);
             let twice = proven.iter().any(|(other, _)| *other == key);
@@ -92,8 +92,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// `any_epoch` is set, those of the previous epoch.
     fn is_reported(&self, key: PublicKey, any_epoch: bool) -> Result<bool, DiskError> {
         let epoch = self.core.config().epoch;
-        let of_key = |report: &Contradiction| self.contradicting_key(report) == Some(key);
-        let reports = |block: &Block| (any_epoch || block.epoch == epoch) && block.contradictions.iter().any(of_key);
+        let of_key = |report: &ConflictingVotes| self.contradicting_key(report) == Some(key);
+        let reports = |block: &Block| (any_epoch || block.epoch == epoch) && block.equivocations.iter().any(of_key);
         Ok(self.execution.queue().iter().any(reports)
             || self.turn.executed_blocks().any(reports)
             || self.disk.is_reported(key, epoch)?)

@@ -8,8 +8,8 @@ use std::path::Path;
 
 use bizra_simplex::types::{Digest, Epoch, Height, Power, Signature, ValidatorIndex, View};
 use bizra_simplex::{
-    Block, Boundary, Certificate, Checkpoint, Contradiction, Message, Proposal, Reputation, SignedVote, Version, Vote,
-    VoteKind,
+    Block, Boundary, Certificate, Checkpoint, ConflictingVotes, Message, Proposal, Reputation, SignedVote, Version,
+    Vote, VoteKind,
 };
 use bytes::Bytes;
 
@@ -56,8 +56,8 @@ fn certificate(kind: VoteKind) -> Certificate {
     Certificate { vote: votes[0].vote, signatures: votes.map(|vote| (vote.signer, vote.signature)).to_vec() }
 }
 
-fn contradiction() -> Contradiction {
-    Contradiction::new(signed(VoteKind::Finalize, 0x11, 3), signed(VoteKind::Nullify, 0, 3))
+fn equivocation() -> ConflictingVotes {
+    ConflictingVotes::new(signed(VoteKind::Finalize, 0x11, 3), signed(VoteKind::Nullify, 0, 3))
 }
 
 fn member(key: PublicKey) -> Member {
@@ -77,12 +77,12 @@ fn boundary_block() -> Block {
         checkpoint: Checkpoint { height: Height(0x0a0b_0c00), state: digest(0x33), receipts: digest(0x44) },
         boundary: Some(Boundary { validators: digest(0x55), snapshot: digest(0x56), version: Version(2) }),
         batches: vec![digest(0x66), digest(0x77)],
-        contradictions: vec![contradiction()],
+        equivocations: vec![equivocation()],
     }
 }
 
 fn plain_block() -> Block {
-    Block { boundary: None, batches: Vec::new(), contradictions: Vec::new(), ..boundary_block() }
+    Block { boundary: None, batches: Vec::new(), equivocations: Vec::new(), ..boundary_block() }
 }
 
 fn batch() -> Batch {
@@ -109,7 +109,7 @@ fn messages() -> Vec<(&'static str, PeerMessage)> {
     let vote = |kind| PeerMessage::Consensus(Message::Vote(signed(kind, 0x11, 2)));
     let certified = |kind| PeerMessage::Consensus(Message::Certificate(certificate(kind)));
     let key = PublicKey([0x88; 32]);
-    let Contradiction { first, second } = contradiction();
+    let ConflictingVotes { first, second } = equivocation();
     let link = Link { block: boundary_block(), finalization: certificate(VoteKind::Finalize), next: vec![member(key)] };
     vec![
         ("proposal_first", proposal(plain_block(), None)),
@@ -213,7 +213,7 @@ fn stored_encodings_are_unchanged() {
         assert_eq!(reader.end(), Ok(()), "{name}");
     };
     let (block, certificate, batch, report) =
-        (boundary_block(), certificate(VoteKind::Finalize), batch(), contradiction());
+        (boundary_block(), certificate(VoteKind::Finalize), batch(), equivocation());
     let checkpoint = block.checkpoint;
     let vote = signed(VoteKind::Notarize, 0x11, 2);
     check("block", &|bytes| bytes.put_block(&block), &|reader| reader.block().as_ref() == Ok(&block));
@@ -225,12 +225,12 @@ fn stored_encodings_are_unchanged() {
     check("signed_vote", &|bytes| bytes.put_signed_vote(&vote), &|reader| reader.signed_vote() == Ok(vote));
     check("checkpoint", &|bytes| bytes.put_checkpoint(&checkpoint), &|reader| reader.checkpoint() == Ok(checkpoint));
     check(
-        "contradiction",
+        "equivocation",
         &|bytes| {
             bytes.put_signed_vote(&report.first);
             bytes.put_signed_vote(&report.second);
         },
-        &|reader| reader.contradiction() == Ok(report),
+        &|reader| reader.equivocation() == Ok(report),
     );
     let next = vec![member(PublicKey([0x88; 32]))];
     let link = Link { block: boundary_block(), finalization: certificate.clone(), next };

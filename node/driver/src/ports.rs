@@ -4,7 +4,9 @@
 use std::fmt;
 
 use bizra_simplex::types::{Digest, Epoch, Height, Power, Signature};
-use bizra_simplex::{Anchor, Block, Certificate, Checkpoint, Contradiction, Record, Reputation, SignedVote, Version};
+use bizra_simplex::{
+    Anchor, Block, Certificate, Checkpoint, ConflictingVotes, Record, Reputation, SignedVote, Version,
+};
 
 use crate::batch::Batch;
 use crate::signing_record::BlockWrite;
@@ -82,7 +84,7 @@ pub struct Recovered {
     /// Highest vote seen of each key.
     pub highest_votes: Vec<(PublicKey, SignedVote)>,
     /// The stored equivocations, each with the key that signed both votes.
-    pub evidence: Vec<(PublicKey, Contradiction)>,
+    pub evidence: Vec<(PublicKey, ConflictingVotes)>,
 }
 
 /// Database and signing record.

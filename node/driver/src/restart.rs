@@ -1,7 +1,7 @@
 //! Chain restarts by the owners after a third of the power is lost (E6). This module tracks each restart's block, its
 //! first epoch, and the signing domain from then on. The node checks the restart document and its signers.
 
-use bizra_simplex::block::CONTRADICTION_EPOCHS;
+use bizra_simplex::block::EQUIVOCATION_EPOCHS;
 use bizra_simplex::types::{Digest, Epoch, Height};
 use bizra_simplex::{Block, Certificate, Record};
 
@@ -9,7 +9,7 @@ use crate::ports::Member;
 
 /// The minimum distance from any epoch with signatures to the first epoch after a restart. It ensures that no batch or
 /// equivocation from before the restart is valid in a block after it (D3, V7).
-pub const RESTART_EPOCHS: u64 = CONTRADICTION_EPOCHS + 1;
+pub const RESTART_EPOCHS: u64 = EQUIVOCATION_EPOCHS + 1;
 
 /// One restart.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -392,7 +392,7 @@ mod tests {
     use super::*;
     use crate::ports::Member;
     use bizra_simplex::types::{Power, Signature, ValidatorIndex};
-    use bizra_simplex::{Boundary, Checkpoint, Contradiction, Proposal, Reputation, Version, Vote, VoteKind};
+    use bizra_simplex::{Boundary, Checkpoint, ConflictingVotes, Proposal, Reputation, Version, Vote, VoteKind};
     use proptest::prelude::*;
 
     fn digest() -> impl Strategy<Value = Digest> {
@@ -438,10 +438,10 @@ mod tests {
         });
         let numbers = (any::<u64>(), any::<u64>(), any::<u64>(), any::<u64>());
         let maker = (any::<u16>(), any::<u32>());
-        let contradictions = (vote(), vote()).prop_map(|(first, second)| Contradiction { first, second });
-        let lists = (prop::collection::vec(digest(), 0..5), prop::collection::vec(contradictions, 0..3));
+        let equivocations = (vote(), vote()).prop_map(|(first, second)| ConflictingVotes { first, second });
+        let lists = (prop::collection::vec(digest(), 0..5), prop::collection::vec(equivocations, 0..3));
         (numbers, digest(), maker, checkpoint, prop::option::of(boundary), lists).prop_map(
-            |(numbers, parent, (proposer, signals), checkpoint, boundary, (batches, contradictions))| Block {
+            |(numbers, parent, (proposer, signals), checkpoint, boundary, (batches, equivocations))| Block {
                 epoch: Epoch(numbers.0),
                 height: Height(numbers.1),
                 parent,
@@ -452,7 +452,7 @@ mod tests {
                 checkpoint,
                 boundary,
                 batches,
-                contradictions,
+                equivocations,
             },
         )
     }

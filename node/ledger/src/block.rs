@@ -171,7 +171,7 @@ pub fn execute<S: State>(
     context.registry.note_signal(block, context.turn.entries)?;
     let skipped_views = context.registry.note_turns(block, context.turn.entries)?;
     let (mut effects, mut reports) = (Vec::new(), Vec::new());
-    for equivocation in &block.contradictions {
+    for equivocation in &block.equivocations {
         let ExecutionContext { registry, money, turn, .. } = &mut context;
         let report = registry.take_report(block.epoch.0, equivocation, money, turn)?;
         effects.extend(report.map(|report| (Moment::BeforeTransactions, effect::of_report(report))));

@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 use crate::planted::{Bug, planted};
 use crate::types::{Digest, Epoch, Height, ValidatorIndex, View};
 use crate::version::{Protocol, Version};
-use crate::vote::Contradiction;
+use crate::vote::ConflictingVotes;
 
 /// The maximum number of batches in a block. It limits a proposal to a few kilobytes.
 pub const BATCHES_PER_BLOCK_MAX: usize = 256;
@@ -21,7 +21,7 @@ pub const CHECKPOINT_LAG_MAX: u64 = 64;
 
 /// A block may report equivocations from this many epochs before its own (V7). Every node knows the validators of those
 /// epochs without reading its state. Older equivocations must be reported with a ledger transaction.
-pub const CONTRADICTION_EPOCHS: u64 = 2;
+pub const EQUIVOCATION_EPOCHS: u64 = 2;
 
 const BLOCK_DOMAIN: &[u8] = b"bizra/v1/block\0";
 
@@ -75,7 +75,7 @@ pub struct Block {
     /// The digests of the ordered batches, without duplicates.
     pub batches: Vec<Digest>,
     /// Equivocations that no ancestor reports (V7), in ascending order of epoch and signer.
-    pub contradictions: Vec<Contradiction>,
+    pub equivocations: Vec<ConflictingVotes>,
 }
 
 impl Block {
@@ -92,7 +92,7 @@ impl Block {
             checkpoint: Checkpoint::default(),
             boundary: None,
             batches: Vec::new(),
-            contradictions: Vec::new(),
+            equivocations: Vec::new(),
         }
     }
 
@@ -108,26 +108,26 @@ impl Block {
             && (self.batches.is_empty() || self.may_order())
             && self.boundary.is_some() == (named >= cutoff)
             && self.signals >= protocol.version()
-            && self.contradictions_fit(protocol)
+            && self.equivocations_fit(protocol)
             && self.batches.len() <= BATCHES_PER_BLOCK_MAX
             && sorted.windows(2).all(|pair| pair[0] != pair[1])
     }
 
     /// V7: the number of reports is within the version's limit, each concerns a reportable epoch, and there is at most
     /// one for each validator and epoch.
-    fn contradictions_fit(&self, protocol: Protocol) -> bool {
-        let oldest = self.epoch.0.saturating_sub(CONTRADICTION_EPOCHS);
-        self.contradictions.len() <= protocol.rules().contradictions_max
-            && self.contradictions.is_sorted_by(|left, right| left.of() < right.of())
+    fn equivocations_fit(&self, protocol: Protocol) -> bool {
+        let oldest = self.epoch.0.saturating_sub(EQUIVOCATION_EPOCHS);
+        self.equivocations.len() <= protocol.rules().equivocations_max
+            && self.equivocations.is_sorted_by(|left, right| left.of() < right.of())
             && self
-                .contradictions
+                .equivocations
                 .iter()
                 .all(|report| report.is_well_formed() && (oldest..=self.epoch.0).contains(&report.of().0.0))
     }
 
     /// Returns true if this block and `ancestor` report the same validator for the same epoch (V7).
     pub fn reports_again(&self, ancestor: &Self) -> bool {
-        self.contradictions.iter().any(|report| ancestor.contradictions.iter().any(|known| known.of() == report.of()))
+        self.equivocations.iter().any(|report| ancestor.equivocations.iter().any(|known| known.of() == report.of()))
     }
 
     /// Returns true if the block is close enough to its checkpoint to order batches.
@@ -169,8 +169,8 @@ impl Block {
         for batch in &self.batches {
             hash.update(batch.0);
         }
-        hash.update((self.contradictions.len() as u64).to_be_bytes());
-        for signed in self.contradictions.iter().flat_map(|report| [report.first, report.second]) {
+        hash.update((self.equivocations.len() as u64).to_be_bytes());
+        for signed in self.equivocations.iter().flat_map(|report| [report.first, report.second]) {
             hash.update(signed.signer.0.to_be_bytes());
             hash.update(signed.vote.epoch.0.to_be_bytes());
             hash.update(signed.vote.view.0.to_be_bytes());

@@ -4,7 +4,7 @@ use crate::block::{Block, Boundary, Checkpoint};
 use crate::certificate::Certificate;
 use crate::proposal::Proposal;
 use crate::types::{Digest, Height, Millis, ValidatorIndex, View};
-use crate::vote::{Contradiction, SignedVote, Vote};
+use crate::vote::{ConflictingVotes, SignedVote, Vote};
 
 /// A consensus message. Its contents are untrusted until [`Event::Verified`] confirms the signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,7 +78,7 @@ pub enum Event {
         boundary: Option<Boundary>,
         /// Equivocations that the chain does not report yet (V7), in ascending order. This excludes those reported by
         /// the ancestors in [`Effect::Build`].
-        contradictions: Vec<Contradiction>,
+        equivocations: Vec<ConflictingVotes>,
     },
     /// The response to [`Effect::Check`]. It may arrive much later.
     Checked(Digest, Verdict),

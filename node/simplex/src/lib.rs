@@ -29,7 +29,7 @@
 //! | Rules | Subject | Types |
 //! | --- | --- | --- |
 //! | V1 to V5 | Which votes may be signed | [`Safety`], [`Vote`], [`Proposal`] |
-//! | V6, V7 | Equivocation | [`Contradiction`], [`Effect::Evidence`], [`Block::contradictions`] |
+//! | V6, V7 | Equivocation | [`ConflictingVotes`], [`Effect::Evidence`], [`Block::equivocations`] |
 //! | T1 to T4 | Views, leaders and timeouts | [`ValidatorSet`], [`Reputation`], [`Timing`] |
 //! | R1 to R3 | Certificates, gaps and process restarts | [`Certificate`], [`Record`], [`Want`] |
 //! | D2, D3 | Batches of a block | [`Effect::Check`], [`Verdict`] |
@@ -38,7 +38,7 @@
 //! | P1 to P4 | Protocol versions | [`Protocol`], [`Rules`] |
 //!
 //! Everything that a peer can send is bounded (R4) by [`FUTURE_VIEWS_MAX`], [`PENDING_MAX`], [`TREE_BLOCKS_MAX`],
-//! [`WALK_BLOCKS_MAX`], [`block::BATCHES_PER_BLOCK_MAX`], [`CONTRADICTIONS_MAX`] and [`VALIDATORS_MAX`].
+//! [`WALK_BLOCKS_MAX`], [`block::BATCHES_PER_BLOCK_MAX`], [`EQUIVOCATIONS_MAX`] and [`VALIDATORS_MAX`].
 
 pub mod block;
 mod certificate;
@@ -67,5 +67,5 @@ pub use safety::{Safety, ViewVotes};
 pub use state::{BestTip, Config, FUTURE_VIEWS_MAX, PENDING_MAX, State, TREE_BLOCKS_MAX, WALK_BLOCKS_MAX};
 pub use tree::Anchor;
 pub use validators::{VALIDATORS_MAX, ValidatorSet, ValidatorSetError};
-pub use version::{CONTRADICTIONS_MAX, Protocol, Rules, Version};
-pub use vote::{Contradiction, SignedVote, Vote, VoteKind};
+pub use version::{EQUIVOCATIONS_MAX, Protocol, Rules, Version};
+pub use vote::{ConflictingVotes, SignedVote, Vote, VoteKind};

@@ -273,7 +273,7 @@ impl State {
         // E1: only the last block of the epoch describes the next epoch.
         block.boundary = block.boundary.filter(|_| block.checkpoint.height >= self.config.cutoff);
         // V7: keep only as many reports as the epoch's version allows.
-        block.contradictions.truncate(self.config.protocol.rules().contradictions_max);
+        block.equivocations.truncate(self.config.protocol.rules().equivocations_max);
         if !block.may_order() {
             block.batches.clear();
         }

@@ -294,7 +294,7 @@ impl State {
             }
             Event::Work(false) => self.work_since = None,
             Event::MuchWork(much) => self.much_work = much,
-            Event::Built { view, parent, batches, time_milliseconds, checkpoint, boundary, contradictions } => {
+            Event::Built { view, parent, batches, time_milliseconds, checkpoint, boundary, equivocations } => {
                 let (epoch, signals, proposer) =
                     (self.config.epoch, self.config.signals, self.config.me.unwrap_or(ValidatorIndex(0)));
                 // `built` derives the height from the parent.
@@ -312,7 +312,7 @@ impl State {
                         checkpoint,
                         boundary,
                         batches,
-                        contradictions,
+                        equivocations,
                     },
                 );
             }

@@ -30,7 +30,7 @@ pub enum Protocol {
 #[allow(clippy::struct_excessive_bools)]
 pub struct Rules {
     /// The maximum number of equivocation reports in a block.
-    pub contradictions_max: usize,
+    pub equivocations_max: usize,
     /// A transaction with the account's next nonce uses that nonce and pays its fee even if it fails. Any other
     /// transaction has no effect (D1).
     pub charges_failures: bool,
@@ -90,7 +90,7 @@ impl Protocol {
     pub fn rules(self) -> Rules {
         match self {
             Self::V1 => Rules {
-                contradictions_max: 0,
+                equivocations_max: 0,
                 charges_failures: false,
                 keeps_running_set: false,
                 binds_voting_stake: false,
@@ -108,7 +108,7 @@ impl Protocol {
                 has_restart_nonce: false,
                 limits_accounts: false,
             },
-            Self::V2 => Rules { contradictions_max: CONTRADICTIONS_MAX, ..Self::V1.rules() },
+            Self::V2 => Rules { equivocations_max: EQUIVOCATIONS_MAX, ..Self::V1.rules() },
             Self::V3 => Rules {
                 charges_failures: true,
                 keeps_running_set: true,
@@ -137,7 +137,7 @@ impl Protocol {
 
 /// The maximum number of equivocation reports in a block, across all versions. It limits the size of a header and the
 /// verification work that a leader can cause. In practice, far fewer reports are pending at one time.
-pub const CONTRADICTIONS_MAX: usize = 4;
+pub const EQUIVOCATIONS_MAX: usize = 4;
 
 #[cfg(test)]
 mod tests {

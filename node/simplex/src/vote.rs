@@ -67,14 +67,14 @@ impl Vote {
 /// An equivocation: two votes of one validator that an honest validator would never both sign (V6). The type does not
 /// imply that the signatures are valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Contradiction {
+pub struct ConflictingVotes {
     /// The lesser vote.
     pub first: SignedVote,
     /// The greater vote, with the same signer, epoch and view.
     pub second: SignedVote,
 }
 
-impl Contradiction {
+impl ConflictingVotes {
     /// Puts two votes into canonical order.
     pub fn new(one: SignedVote, other: SignedVote) -> Self {
         if other.vote < one.vote { Self { first: other, second: one } } else { Self { first: one, second: other } }

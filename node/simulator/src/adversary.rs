@@ -463,7 +463,7 @@ impl Adversary {
         if self.does(random, Behavior::ProposeUnsound, 400) {
             faults.count(Fault::UnsoundProposal);
             let unsound = self.unsound(random, proposal);
-            if unsound.block.contradictions != proposal.block.contradictions {
+            if unsound.block.equivocations != proposal.block.equivocations {
                 faults.count(Fault::FalseReport);
             }
             self.remember(&unsound);

@@ -257,7 +257,7 @@ impl GlobalState {
                         time_milliseconds: HONEST_TIME * (1 + me as u64),
                         checkpoint: Checkpoint::default(),
                         boundary: None,
-                        contradictions: Vec::new(),
+                        equivocations: Vec::new(),
                     }),
                     Effect::Check { block, .. } => events.push_back(Event::Checked(block.digest(), Verdict::Held)),
                     Effect::Fetch(Want::Block(digest), _) => drop(replica.wanted.insert(digest)),

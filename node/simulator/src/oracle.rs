@@ -404,10 +404,10 @@ impl Oracle {
     /// V7: checks that a finalized block's reports are valid, new, and allowed by the epoch's version.
     fn reports(&mut self, time: u64, node: usize, block: &Block) {
         let version = self.version(block.epoch).unwrap_or_default();
-        if block.signals.0 < version || (version < 2 && !block.contradictions.is_empty()) {
+        if block.signals.0 < version || (version < 2 && !block.equivocations.is_empty()) {
             self.accuse(time, node, format!("block {} violates the rules of version {version}", block.height));
         }
-        for report in &block.contradictions {
+        for report in &block.equivocations {
             self.evidence(time, node, &report.first, &report.second);
             let epoch = report.first.vote.epoch;
             let Some(signer) = self.schedule.node(epoch, report.first.signer.0) else { continue };
@@ -681,7 +681,7 @@ impl Oracle {
     /// in that epoch.
     pub fn remembers(&mut self, time: u64, node: usize, epoch: Epoch, would_sign: impl Fn(&Vote) -> bool) {
         let views = self.said.range((node, epoch.0, 0)..=(node, epoch.0, u64::MAX));
-        let allowed = views.flat_map(|((.., view), said)| said.contradictions(epoch, View(*view))).find(would_sign);
+        let allowed = views.flat_map(|((.., view), said)| said.equivocations(epoch, View(*view))).find(would_sign);
         if let Some(vote) = allowed {
             self.accuse(time, node, format!("S3: would equivocate with {vote:?}"));
         }
@@ -758,8 +758,8 @@ pub fn block_digest(block: &Block) -> Digest {
     }
     bytes.extend((block.batches.len() as u64).to_be_bytes());
     block.batches.iter().for_each(|batch| bytes.extend(batch.0));
-    bytes.extend((block.contradictions.len() as u64).to_be_bytes());
-    for signed in block.contradictions.iter().flat_map(|report| [&report.first, &report.second]) {
+    bytes.extend((block.equivocations.len() as u64).to_be_bytes());
+    for signed in block.equivocations.iter().flat_map(|report| [&report.first, &report.second]) {
         bytes.extend(signed.signer.0.to_be_bytes());
         bytes.extend(signed.vote.epoch.0.to_be_bytes());
         bytes.extend(signed.vote.view.0.to_be_bytes());

@@ -32,7 +32,7 @@ pub(crate) struct Owners {
     /// The pending request of each owner: its expiry height, its nonce, and the lowest power that may result.
     pending: BTreeMap<usize, (u64, u64, u64)>,
     /// An equivocation that an owner may report.
-    contradiction: Option<(SignedVote, SignedVote)>,
+    equivocation: Option<(SignedVote, SignedVote)>,
     /// The height up to which requests have been generated.
     height: u64,
 }
@@ -76,7 +76,7 @@ impl World {
 
     /// Stores conflicting votes that an owner may report.
     pub(crate) fn may_report(&mut self, first: SignedVote, second: SignedVote) {
-        self.owners.contradiction = Some((first, second));
+        self.owners.equivocation = Some((first, second));
     }
 
     /// Lets a random owner vote or make a request.
@@ -180,7 +180,7 @@ impl World {
             // A Byzantine validator stakes only so that it can be slashed, not to gain power.
             amount: if is_bad(owner) { 20_u64.saturating_sub(stake.reserved) } else { units(random) * STAKE_PER_POWER },
         };
-        if let Some((first, second)) = owners.contradiction.take_if(|_| random.chance(200)) {
+        if let Some((first, second)) = owners.equivocation.take_if(|_| random.chance(200)) {
             let set = ledger.set(first.vote.epoch.0)?;
             let public_key = set.members.get(usize::from(first.signer.0))?.consensus_key;
             let (first, second) = ((first.vote, first.signature), (second.vote, second.signature));

@@ -3,7 +3,7 @@
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::{Digest, Height, ValidatorIndex, View};
 use bizra_simplex::{
-    Block, Boundary, Certificate, Checkpoint, Contradiction, Proposal, SignedVote, Version, Vote, VoteKind,
+    Block, Boundary, Certificate, Checkpoint, ConflictingVotes, Proposal, SignedVote, Version, Vote, VoteKind,
 };
 
 use crate::adversary::Adversary;
@@ -70,7 +70,7 @@ impl Adversary {
                 let (later, earlier) = (block.view.0 + random.between(1, 3), random.below(block.view.0));
                 block.view = View(random.pick(&[later, earlier]));
             }
-            22 | 23 => block.contradictions = self.false_reports(random, block),
+            22 | 23 => block.equivocations = self.false_reports(random, block),
             _ => {
                 // Use a batch that every node can fetch and that none may accept.
                 let batch = self.invalid_batch();
@@ -82,9 +82,9 @@ impl Adversary {
     }
 
     /// Returns forged reports, a repeated report, or more reports than a block may carry.
-    fn false_reports(&self, random: &mut Random, block: &Block) -> Vec<Contradiction> {
-        let earlier_reports: Vec<Contradiction> =
-            self.blocks.iter().flat_map(|(_, block)| block.contradictions.iter().copied()).collect();
+    fn false_reports(&self, random: &mut Random, block: &Block) -> Vec<ConflictingVotes> {
+        let earlier_reports: Vec<ConflictingVotes> =
+            self.blocks.iter().flat_map(|(_, block)| block.equivocations.iter().copied()).collect();
         if !earlier_reports.is_empty() && random.chance(500) {
             return vec![random.pick(&earlier_reports)];
         }
@@ -94,8 +94,8 @@ impl Adversary {
             let vote = Vote { epoch: block.epoch, view, kind: VoteKind::Notarize, digest: Digest([digest; 32]) };
             SignedVote { vote, signer: accused, signature: self.sign(&vote.signed_bytes(self.genesis_hash)) }
         };
-        let forged = Contradiction::new(vote(1), vote(2));
-        vec![forged; random.pick(&[1, 1, 1, bizra_simplex::CONTRADICTIONS_MAX])]
+        let forged = ConflictingVotes::new(vote(1), vote(2));
+        vec![forged; random.pick(&[1, 1, 1, bizra_simplex::EQUIVOCATIONS_MAX])]
     }
 
     /// Builds on a block that was proposed but perhaps never certified, using another block's certificate or a forged

@@ -47,7 +47,7 @@ impl SentVotes {
     }
 
     /// Returns one conflicting vote of each kind for which one exists.
-    pub(crate) fn contradictions(&self, epoch: Epoch, view: View) -> impl Iterator<Item = Vote> {
+    pub(crate) fn equivocations(&self, epoch: Epoch, view: View) -> impl Iterator<Item = Vote> {
         let rivals = [
             (VoteKind::Propose, UNKNOWN_DIGEST),
             (VoteKind::Notarize, UNKNOWN_DIGEST),

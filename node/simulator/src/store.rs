@@ -8,7 +8,7 @@ use bizra_driver::signing_record::{BLOCK_BYTES, BlockWrite, FILE_BLOCKS, Moment,
 use bizra_driver::{Batch, Change, PublicKey, Recovered};
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::{Digest, Epoch, Height, View};
-use bizra_simplex::{Anchor, Block, Certificate, Checkpoint, Contradiction, Record, SignedVote, Vote, VoteKind};
+use bizra_simplex::{Anchor, Block, Certificate, Checkpoint, ConflictingVotes, Record, SignedVote, Vote, VoteKind};
 use sha2::{Digest as _, Sha256};
 
 use crate::ledger::Ledger;
@@ -22,7 +22,7 @@ pub(crate) enum Written {
     Finalize(Vec<(Digest, Rc<Block>)>, Rc<Certificate>),
     Execute(Digest, Block, Vec<Batch>),
     Forget(Vec<Digest>),
-    Evidence(PublicKey, Contradiction),
+    Evidence(PublicKey, ConflictingVotes),
     HighestVote(PublicKey, SignedVote),
     /// A process exited while the effects since the last checkpoint were only in memory.
     EffectsLost,
@@ -40,7 +40,7 @@ impl From<Change> for Written {
             }
             Change::Execute(block, batches) => Self::Execute(block.digest(), block, batches),
             Change::Forget(digests) => Self::Forget(digests),
-            Change::Evidence(key, first, second) => Self::Evidence(key, Contradiction { first, second }),
+            Change::Evidence(key, first, second) => Self::Evidence(key, ConflictingVotes { first, second }),
             Change::HighestVote(key, vote) => Self::HighestVote(key, vote),
         }
     }
@@ -75,7 +75,7 @@ pub(crate) struct Store {
     /// Blocks from one cut-off to the next.
     epoch_blocks: Option<u64>,
     highest_votes: BTreeMap<PublicKey, SignedVote>,
-    evidence: BTreeMap<(PublicKey, Epoch), Contradiction>,
+    evidence: BTreeMap<(PublicKey, Epoch), ConflictingVotes>,
     /// Written blocks of the signing record; the others are zeros.
     pub(crate) signing: BTreeMap<u64, Arc<[u8; BLOCK_BYTES]>>,
 }

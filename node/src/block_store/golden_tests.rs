@@ -7,7 +7,7 @@ use bizra_driver::light::Link;
 use bizra_driver::{Member, PublicKey};
 use bizra_simplex::types::{Digest, Epoch, Height, Power, Signature, ValidatorIndex, View};
 use bizra_simplex::{
-    Block, Boundary, Certificate, Checkpoint, Contradiction, Record, Reputation, SignedVote, Version, Vote, VoteKind,
+    Block, Boundary, Certificate, Checkpoint, ConflictingVotes, Record, Reputation, SignedVote, Version, Vote, VoteKind,
 };
 use bytes::Bytes;
 
@@ -36,7 +36,7 @@ fn version_1_of_every_stored_form_of_consensus_never_changes() {
     let database = Database::open(folder.path()).unwrap();
     let genesis = Block::genesis(Digest([7; 32]), 1_000);
     let store = BlockStore::open(database.clone(), genesis.clone()).unwrap();
-    let contradiction = Contradiction::new(
+    let conflicting_votes = ConflictingVotes::new(
         signed(VoteKind::Nullify, Digest::default()),
         signed(VoteKind::Finalize, Digest([0x11; 32])),
     );
@@ -51,7 +51,7 @@ fn version_1_of_every_stored_form_of_consensus_never_changes() {
         checkpoint: Checkpoint { height: Height(0), state: Digest([0x33; 32]), receipts: Digest([0x44; 32]) },
         boundary: Some(Boundary { validators: Digest([0x55; 32]), snapshot: Digest([0x56; 32]), version: Version(2) }),
         batches: vec![Digest([0x66; 32])],
-        contradictions: vec![contradiction],
+        equivocations: vec![conflicting_votes],
     };
     let key = PublicKey([0x88; 32]);
     let records = [Record::Block(block.clone()), Record::Certificate(certificate(VoteKind::Notarize, block.digest()))];
@@ -74,14 +74,14 @@ fn version_1_of_every_stored_form_of_consensus_never_changes() {
     }
     store.put_batch(&mut writes, Digest([0x66; 32]), &batch(1)).unwrap();
     store.put_vote(&mut writes, key, &signed(VoteKind::Finalize, block.digest())).unwrap();
-    store.put_evidence(&mut writes, key, &contradiction.first, &contradiction.second).unwrap();
+    store.put_evidence(&mut writes, key, &conflicting_votes.first, &conflicting_votes.second).unwrap();
     writes.commit_unsynced().unwrap();
     dump("proposed");
     // Everything that was written is read back as it was.
     assert_eq!(store.records().unwrap(), records);
     assert_eq!(store.unordered().unwrap(), [batch(1)]);
     assert_eq!(store.highest_votes().unwrap(), [(key, signed(VoteKind::Finalize, block.digest()))]);
-    assert_eq!(store.evidence().unwrap(), [(key, contradiction)]);
+    assert_eq!(store.evidence().unwrap(), [(key, conflicting_votes)]);
 
     let finalization = certificate(VoteKind::Finalize, block.digest());
     let mut writes = database.writes();

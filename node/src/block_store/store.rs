@@ -8,7 +8,7 @@ use bizra_driver::batch::Batch;
 use bizra_driver::codec::{DecodeError, Reader, Write as _};
 use bizra_driver::light::Headers;
 use bizra_simplex::types::{Digest, Epoch, Height, View};
-use bizra_simplex::{Anchor, Block, Certificate, Contradiction, Record, SignedVote, VoteKind};
+use bizra_simplex::{Anchor, Block, Certificate, ConflictingVotes, Record, SignedVote, VoteKind};
 use bytes::Bytes;
 
 use super::keys;
@@ -294,7 +294,7 @@ impl BlockStore {
     }
 
     /// The stored equivocations, each with the key that signed both votes.
-    pub fn evidence(&self) -> Result<Vec<(PublicKey, Contradiction)>, StorageError> {
+    pub fn evidence(&self) -> Result<Vec<(PublicKey, ConflictingVotes)>, StorageError> {
         self.values(Family::Consensus, keys::EVIDENCE, read_evidence)
     }
 
@@ -400,8 +400,8 @@ fn read_vote(reader: &mut Reader) -> Result<(PublicKey, SignedVote), DecodeError
     Ok((PublicKey(reader.digest()?.0), reader.signed_vote()?))
 }
 
-fn read_evidence(reader: &mut Reader) -> Result<(PublicKey, Contradiction), DecodeError> {
-    Ok((PublicKey(reader.digest()?.0), reader.contradiction()?))
+fn read_evidence(reader: &mut Reader) -> Result<(PublicKey, ConflictingVotes), DecodeError> {
+    Ok((PublicKey(reader.digest()?.0), reader.equivocation()?))
 }
 
 /// Decodes a record above the last finalized block. `kind` is the prefix of its key.
@@ -416,7 +416,7 @@ pub(super) fn decode_vote(value: Vec<u8>) -> Result<(PublicKey, SignedVote), Sto
     decode(value, read_vote)
 }
 
-pub(super) fn decode_evidence(value: Vec<u8>) -> Result<(PublicKey, Contradiction), StorageError> {
+pub(super) fn decode_evidence(value: Vec<u8>) -> Result<(PublicKey, ConflictingVotes), StorageError> {
     decode(value, read_evidence)
 }
 

@@ -16,7 +16,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::block_store::BlockStore;
-use crate::chain_testing::{GENESIS_HASH, TestChain, address, contradiction, genesis_block, open_ledger, public};
+use crate::chain_testing::{GENESIS_HASH, TestChain, address, conflicting_votes, genesis_block, open_ledger, public};
 use crate::golden::assert_golden;
 use crate::state::{BlockOutcome, Effect, Failure, Moment, Receipt, Skip, Skipped, prune_ledger};
 use crate::storage::Database;
@@ -126,7 +126,7 @@ fn events_are_the_same_after_restarts_lost_turns_and_catching_up_in_other_steps(
 #[test]
 fn a_validator_that_a_block_reports_is_jailed_before_the_blocks_transactions() {
     let mut chain = TestChain::new();
-    chain.reports.insert(3, contradiction(0, 3));
+    chain.reports.insert(3, conflicting_votes(0, 3));
     chain.run_to(3);
     let (_writer, log) = log(&chain);
     let third = log.events_of(3).unwrap();

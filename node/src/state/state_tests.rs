@@ -423,7 +423,7 @@ fn run_busy_chain(world: &mut World, restart: bool) {
             let report = Operation::ReportEquivocation(equivocation(102, 1));
             assert_eq!(world.act(9, &report), None);
             // Jailing would reach a third of the power, so the report is only recorded for this epoch.
-            world.run_made(1, 0, 2, vec![protocol::contradiction(1, 2)]);
+            world.run_made(1, 0, 2, vec![protocol::conflicting_votes(1, 2)]);
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::kills::VOTING_TIMEOUT;
 use crate::layout::create_folder;
 use crate::oracle::{Checked, Death, Settled, check_dead, settle};
 use crate::report::Recovery;
-use crate::scene::Testnet;
+use crate::testnet::Testnet;
 use crate::volume::{FileSystem, Volume};
 use crate::{FaultError, VALIDATORS};
 

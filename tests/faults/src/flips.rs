@@ -20,7 +20,7 @@ use crate::kills::VOTING_TIMEOUT;
 use crate::layout::{Layout, NodeFiles, create_folder};
 use crate::node::Node;
 use crate::record::RecordContents;
-use crate::scene::Testnet;
+use crate::testnet::Testnet;
 use crate::{FaultError, VALIDATORS};
 
 /// Restarts before the flips: each turns the log into table files.

@@ -9,7 +9,7 @@ use crate::layout::create_folder;
 use crate::oracle::{Checked, Death, Settled, check_dead, settle};
 use crate::record::Moment;
 use crate::report::Recovery;
-use crate::scene::Testnet;
+use crate::testnet::Testnet;
 use crate::{FaultError, VALIDATORS};
 
 /// Timeout for a restarted validator to vote.

@@ -11,7 +11,7 @@ use crate::campaign::Campaign;
 use crate::database::RawDatabase;
 use crate::layout::NodeFiles;
 use crate::record::{PlainVote, RecordContents};
-use crate::scene::Testnet;
+use crate::testnet::Testnet;
 use crate::{FaultError, VALIDATORS};
 
 /// Timeout for accounts to get their last receipts, and for validators to catch up with each other.

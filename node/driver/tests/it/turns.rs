@@ -12,8 +12,8 @@ use bizra_driver::{
 };
 use bizra_simplex::types::{Digest, Epoch, Height, Millis, Power, Signature, ValidatorIndex, View};
 use bizra_simplex::{
-    Anchor, Block, Certificate, Checkpoint, Contradiction, Message, Proposal, Protocol, Record, Reputation, SignedVote,
-    Timing, Version, Vote, VoteKind,
+    Anchor, Block, Certificate, Checkpoint, ConflictingVotes, Message, Proposal, Protocol, Record, Reputation,
+    SignedVote, Timing, Version, Vote, VoteKind,
 };
 use bytes::Bytes;
 
@@ -433,7 +433,7 @@ fn only_one_copy_of_a_certificate_is_verified() {
     assert_eq!(checks.get(), 1);
 }
 
-fn contradiction(signer: u16, first: u8) -> [SignedVote; 2] {
+fn equivocation(signer: u16, first: u8) -> [SignedVote; 2] {
     [first, first + 1].map(|digest| SignedVote {
         vote: Vote { epoch: Epoch(0), view: View(1), kind: VoteKind::Notarize, digest: Digest([digest; 32]) },
         signer: ValidatorIndex(signer),
@@ -445,11 +445,11 @@ fn contradiction(signer: u16, first: u8) -> [SignedVote; 2] {
 #[test]
 fn a_leader_reports_the_equivocations_it_holds() {
     let mut driver = validator(Vec::new());
-    let [one, other] = contradiction(3, 7);
+    let [one, other] = equivocation(3, 7);
     let report = Input::Message(1, PeerMessage::Evidence(other, one));
     let again = Input::Message(1, PeerMessage::Evidence(one, other));
-    let forged = SignedVote { signature: Signature([9; 64]), ..contradiction(2, 5)[1] };
-    let lie = Input::Message(1, PeerMessage::Evidence(contradiction(2, 5)[0], forged));
+    let forged = SignedVote { signature: Signature([9; 64]), ..equivocation(2, 5)[1] };
+    let lie = Input::Message(1, PeerMessage::Evidence(equivocation(2, 5)[0], forged));
     let output = driver.turn(Millis(1), 0, [report, again, lie]).unwrap();
     assert_eq!(output.evidence, [(one, other)]);
     // Views 1 to 3 are nullified, and this node leads view 4.
@@ -469,7 +469,7 @@ fn a_leader_reports_the_equivocations_it_holds() {
         _ => None,
     });
     let block = &proposal.unwrap().block;
-    assert_eq!(block.contradictions, [Contradiction::new(one, other)]);
+    assert_eq!(block.equivocations, [ConflictingVotes::new(one, other)]);
     assert_eq!((block.signals, block.proposer), (Protocol::LATEST.version(), ValidatorIndex(0)));
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bizra_proto::policy::Admission;
 use bizra_simplex::Rules;
-use bizra_simplex::block::CONTRADICTION_EPOCHS;
+use bizra_simplex::block::EQUIVOCATION_EPOCHS;
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::Epoch;
 use bizra_transaction::Address;
@@ -76,7 +76,7 @@ impl Registry {
         entries.set(EntryKey::numbered(Domain::ValidatorSet, set.epoch), Some(set.encode()))?;
         // Evidence for an epoch remains valid as long as the stakes that backed that epoch are unbonding.
         let oldest = set.epoch.saturating_sub(u64::from(self.parameters.unbonding_epochs) + 2);
-        let needed = epoch.0.saturating_sub(CONTRADICTION_EPOCHS);
+        let needed = epoch.0.saturating_sub(EQUIVOCATION_EPOCHS);
         let oldest = if rules.keeps_running_set { oldest.min(needed) } else { oldest };
         self.sets.insert(set.epoch, Arc::new(set));
         while let Some((&epoch, _)) = self.sets.first_key_value().filter(|(epoch, _)| **epoch < oldest) {

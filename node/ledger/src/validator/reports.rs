@@ -1,7 +1,7 @@
 //! Equivocation reports in blocks (V7). Nodes report automatically, without an owner's account. The ledger evaluates
 //! such a report like a `ReportEquivocation` transaction.
 
-use bizra_simplex::Contradiction;
+use bizra_simplex::ConflictingVotes;
 
 use super::entry::{Domain, Entries, EntryKey};
 use super::registry::{OperationContext, OperationError, Registry, StakeTotals};
@@ -31,14 +31,14 @@ impl Registry {
     pub fn take_report<E: Entries>(
         &mut self,
         epoch: u64,
-        equivocation: &Contradiction,
+        equivocation: &ConflictingVotes,
         money: &mut StakeTotals,
         turn: &mut OperationContext<'_, E>,
     ) -> Result<Option<Report>, StorageError> {
         let (of_epoch, signer) = equivocation.of();
         let Some(public_key) = self.key_of(of_epoch.0, signer.0) else { return Ok(None) };
         let Some(owner) = self.owner_of(of_epoch.0, signer.0) else { return Ok(None) };
-        let Contradiction { first, second } = equivocation;
+        let ConflictingVotes { first, second } = equivocation;
         let evidence =
             Equivocation { public_key, first: (first.vote, first.signature), second: (second.vote, second.signature) };
         let before = money.slashed;

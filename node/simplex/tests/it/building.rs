@@ -4,11 +4,11 @@
 use crate::cluster::isolated::{
     Isolated, block, broadcasts, builds, built, fetches, nullification, proposal, signed, signs, vote,
 };
-use crate::cluster::{NEXT_EPOCH, certificate, config, contradiction, genesis};
+use crate::cluster::{NEXT_EPOCH, certificate, config, equivocation, genesis};
 use bizra_simplex::block::{CHECKPOINT_INTERVAL, CHECKPOINT_LAG_MAX};
 use bizra_simplex::types::{Digest, Height, ValidatorIndex, View};
 use bizra_simplex::{
-    Block, Checkpoint, Config, Contradiction, Effect, Event, Message, Proposal, Protocol, Record, Verdict, VoteKind,
+    Block, Checkpoint, Config, ConflictingVotes, Effect, Event, Message, Proposal, Protocol, Record, Verdict, VoteKind,
     Want,
 };
 
@@ -39,8 +39,8 @@ fn proposes(leader: &mut Isolated, event: Event) -> Option<Proposal> {
 fn with(view: u64, parent: Digest, change: impl FnOnce(&mut Contents)) -> Event {
     let mut material = Contents::default();
     change(&mut material);
-    let Contents { batches, time_milliseconds, checkpoint, boundary, contradictions } = material;
-    Event::Built { view: View(view), parent, batches, time_milliseconds, checkpoint, boundary, contradictions }
+    let Contents { batches, time_milliseconds, checkpoint, boundary, equivocations } = material;
+    Event::Built { view: View(view), parent, batches, time_milliseconds, checkpoint, boundary, equivocations }
 }
 
 #[derive(Default)]
@@ -49,7 +49,7 @@ struct Contents {
     time_milliseconds: u64,
     checkpoint: Checkpoint,
     boundary: Option<bizra_simplex::Boundary>,
-    contradictions: Vec<Contradiction>,
+    equivocations: Vec<ConflictingVotes>,
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn a_proposal_carries_its_parents_certificate_and_fits_its_parent() {
         material.time_milliseconds = 49;
         material.checkpoint.state = Digest([8; 32]);
         material.boundary = Some(NEXT_EPOCH);
-        material.contradictions = vec![contradiction(0, 1, 3)];
+        material.equivocations = vec![equivocation(0, 1, 3)];
     });
     let proposal = proposes(&mut leader, material).unwrap();
     let expected = Block {
@@ -75,7 +75,7 @@ fn a_proposal_carries_its_parents_certificate_and_fits_its_parent() {
         checkpoint: first().checkpoint,
         boundary: None,
         batches: vec![Digest([7; 32])],
-        contradictions: Vec::new(),
+        equivocations: Vec::new(),
         ..first()
     };
     assert_eq!(proposal.block, expected);
@@ -88,13 +88,13 @@ fn a_proposal_carries_its_parents_certificate_and_fits_its_parent() {
     first_of_v2.step(Event::SigningAllowed);
     first_of_v2.receive(nullification(1));
     first_of_v2.tick(1_000);
-    let report = vec![contradiction(0, 1, 3)];
+    let report = vec![equivocation(0, 1, 3)];
     let material = with(2, genesis().digest, |material| {
         material.time_milliseconds = 60;
-        material.contradictions.clone_from(&report);
+        material.equivocations.clone_from(&report);
     });
     let proposal = proposes(&mut first_of_v2, material).unwrap();
-    assert_eq!((proposal.block.contradictions, proposal.block.time_milliseconds), (report, 60));
+    assert_eq!((proposal.block.equivocations, proposal.block.time_milliseconds), (report, 60));
     assert_eq!((proposal.parent_view, proposal.justification), (View(0), None));
 }
 
@@ -286,9 +286,9 @@ fn a_proposal_is_notarized_only_on_a_certified_parent_with_every_view_between_nu
 fn repeating_a_report_of_an_ancestor_costs_the_leader_its_view() {
     let version_2 = |me| Config { protocol: Protocol::V2, ..config(me) };
     let telling =
-        |report, block: Block| Block { contradictions: vec![report], signals: Protocol::V2.version(), ..block };
-    let first = telling(contradiction(0, 1, 3), first());
-    for (report, kind) in [(contradiction(0, 1, 2), VoteKind::Notarize), (contradiction(0, 1, 3), VoteKind::Nullify)] {
+        |report, block: Block| Block { equivocations: vec![report], signals: Protocol::V2.version(), ..block };
+    let first = telling(equivocation(0, 1, 3), first());
+    for (report, kind) in [(equivocation(0, 1, 2), VoteKind::Notarize), (equivocation(0, 1, 3), VoteKind::Nullify)] {
         let second = telling(report, block(&first, 2));
         let mut node = Isolated::with(version_2(0), Vec::new());
         node.step(Event::SigningAllowed);

@@ -1,6 +1,6 @@
 //! Headers and the end of an epoch, tested on the core alone.
 
-use crate::cluster::{Cluster, NEXT_EPOCH, by, certificate, child, contradiction, genesis};
+use crate::cluster::{Cluster, NEXT_EPOCH, by, certificate, child, equivocation, genesis};
 use bizra_simplex::block::{CHECKPOINT_INTERVAL, CHECKPOINT_LAG_MAX};
 use bizra_simplex::types::{Digest, Epoch, Height, Signature, ValidatorIndex, View};
 use bizra_simplex::{Block, Checkpoint, Event, Message, Proposal, Protocol, Version, VoteKind};
@@ -106,7 +106,7 @@ fn headers_that_break_a_rule_get_no_vote() {
         ("another proposer than the leader", Block { proposer: ValidatorIndex(1), ..valid.clone() }),
         ("another view than the proposal's", Block { view: View(6), ..valid.clone() }),
         ("a signal below the version of the epoch", Block { signals: Version(0), ..valid.clone() }),
-        ("a report in version 1", Block { contradictions: vec![contradiction(0, 1, 3)], ..valid.clone() }),
+        ("a report in version 1", Block { equivocations: vec![equivocation(0, 1, 3)], ..valid.clone() }),
     ] {
         assert!(!judged(&parent, block).contains(&VoteKind::Notarize), "{what}");
     }
@@ -170,7 +170,7 @@ fn blocks_carry_the_version_signal_of_their_proposer() {
         // Every view has produced a block so far, so heights equal views.
         assert_eq!(u64::from(block.proposer.0), block.height.0 % 4);
         assert_eq!(block.signals, Protocol::V2.version());
-        assert!(block.contradictions.is_empty(), "version 1 carries none");
+        assert!(block.equivocations.is_empty(), "version 1 carries none");
     }
     assert_eq!(cluster.nodes[0].committed.len(), 8);
 }
@@ -179,20 +179,20 @@ fn blocks_carry_the_version_signal_of_their_proposer() {
 #[test]
 fn reports_are_bounded_ordered_and_of_the_last_epochs() {
     let of_epoch_5 = Block { epoch: Epoch(5), signals: Version(2), ..genesis().block };
-    let fits = |contradictions, protocol| {
-        let block = Block { height: Height(1), contradictions, ..of_epoch_5.clone() };
+    let fits = |equivocations, protocol| {
+        let block = Block { height: Height(1), equivocations, ..of_epoch_5.clone() };
         block.is_well_formed(Height(u64::MAX), protocol)
     };
-    let report = contradiction;
+    let report = equivocation;
     assert!(fits(vec![report(3, 9, 2), report(5, 1, 0), report(5, 7, 1)], Protocol::V2));
     assert!(!fits(vec![report(5, 1, 0)], Protocol::V1));
-    for (what, contradictions) in [
+    for (what, equivocations) in [
         ("more than four", (0..5).map(|signer| report(5, 1, signer)).collect()),
         ("too old", vec![report(2, 1, 0)]),
         ("of an epoch to come", vec![report(6, 1, 0)]),
         ("out of order", vec![report(5, 1, 1), report(5, 1, 0)]),
         ("one validator twice", vec![report(5, 1, 0), report(5, 2, 0)]),
-        ("no contradiction", {
+        ("no equivocation", {
             let mut agreeing = report(5, 1, 0);
             agreeing.second = agreeing.first;
             vec![agreeing]
@@ -203,6 +203,6 @@ fn reports_are_bounded_ordered_and_of_the_last_epochs() {
             vec![mixed]
         }),
     ] {
-        assert!(!fits(contradictions, Protocol::V2), "{what}");
+        assert!(!fits(equivocations, Protocol::V2), "{what}");
     }
 }

@@ -1,11 +1,11 @@
 //! Well-formedness of blocks, certificates, proposals and votes. Each test starts from a valid value and breaks one
 //! rule at a time.
 
-use crate::cluster::{NEXT_EPOCH, by, certificate, child, contradiction, genesis};
+use crate::cluster::{NEXT_EPOCH, by, certificate, child, equivocation, genesis};
 use bizra_simplex::block::{BATCHES_PER_BLOCK_MAX, CHECKPOINT_INTERVAL, CHECKPOINT_LAG_MAX};
 use bizra_simplex::types::{Digest, Epoch, Height, Power, Signature, ValidatorIndex, View};
 use bizra_simplex::{
-    Block, Certificate, Checkpoint, Contradiction, Proposal, Protocol, SignedVote, ValidatorSet, Version, Vote,
+    Block, Certificate, Checkpoint, ConflictingVotes, Proposal, Protocol, SignedVote, ValidatorSet, Version, Vote,
     VoteKind,
 };
 
@@ -30,7 +30,7 @@ fn a_block_is_well_formed_only_if_every_rule_of_its_header_holds() {
         checkpoint: checkpoint(CHECKPOINT_INTERVAL),
         signals: Version(2),
         batches: batches(2),
-        contradictions: vec![contradiction(2, 1, 0), contradiction(3, 1, 0)],
+        equivocations: vec![equivocation(2, 1, 0), equivocation(3, 1, 0)],
         ..genesis().block
     };
     let ending = Block {
@@ -69,7 +69,7 @@ fn a_block_is_well_formed_only_if_every_rule_of_its_header_holds() {
         ("signals less than the epoch's version", Block { signals: Version(1), ..valid.clone() }),
         ("too many batches", Block { batches: batches(BATCHES_PER_BLOCK_MAX + 1), ..valid.clone() }),
         ("a batch twice", Block { batches: twice, ..valid.clone() }),
-        ("a validator reported twice", Block { contradictions: vec![contradiction(3, 1, 0); 2], ..valid }),
+        ("a validator reported twice", Block { equivocations: vec![equivocation(3, 1, 0); 2], ..valid }),
     ] {
         assert!(!block.is_well_formed(CUTOFF, Protocol::V2), "{what}");
     }
@@ -115,11 +115,11 @@ fn a_block_follows_another_only_with_the_next_height_a_later_view_no_earlier_tim
 /// V7.
 #[test]
 fn a_report_is_a_duplicate_only_for_the_same_validator_and_epoch() {
-    let reporting = |contradictions| Block { contradictions, ..genesis().block };
-    let ancestor = reporting(vec![contradiction(2, 1, 0), contradiction(2, 1, 1)]);
-    assert!(reporting(vec![contradiction(2, 7, 1)]).reports_again(&ancestor), "also for another view");
-    assert!(reporting(vec![contradiction(2, 1, 3), contradiction(2, 1, 1)]).reports_again(&ancestor));
-    assert!(!reporting(vec![contradiction(2, 1, 2), contradiction(3, 1, 1)]).reports_again(&ancestor));
+    let reporting = |equivocations| Block { equivocations, ..genesis().block };
+    let ancestor = reporting(vec![equivocation(2, 1, 0), equivocation(2, 1, 1)]);
+    assert!(reporting(vec![equivocation(2, 7, 1)]).reports_again(&ancestor), "also for another view");
+    assert!(reporting(vec![equivocation(2, 1, 3), equivocation(2, 1, 1)]).reports_again(&ancestor));
+    assert!(!reporting(vec![equivocation(2, 1, 2), equivocation(3, 1, 1)]).reports_again(&ancestor));
     assert!(!reporting(Vec::new()).reports_again(&ancestor));
 }
 
@@ -276,11 +276,14 @@ fn an_equivocation_is_two_conflicting_votes_of_one_signer_in_canonical_order() {
     let notarize = |digest| signed(1, VoteKind::Notarize, digest, 0);
     let (nullify, finalize) = (signed(1, VoteKind::Nullify, 0, 0), signed(1, VoteKind::Finalize, 1, 0));
     for (one, other) in [(notarize(1), notarize(2)), (notarize(2), notarize(1)), (finalize, nullify)] {
-        let report = Contradiction::new(one, other);
+        let report = ConflictingVotes::new(one, other);
         assert!(report.is_well_formed());
         assert!(report.first.vote < report.second.vote);
-        assert!(!Contradiction { first: report.second, second: report.first }.is_well_formed(), "the other way round");
-        assert_eq!(report, Contradiction::new(other, one));
+        assert!(
+            !ConflictingVotes { first: report.second, second: report.first }.is_well_formed(),
+            "the other way round"
+        );
+        assert_eq!(report, ConflictingVotes::new(other, one));
     }
     for (what, first, second) in [
         ("the same vote", notarize(1), notarize(1)),
@@ -291,7 +294,7 @@ fn an_equivocation_is_two_conflicting_votes_of_one_signer_in_canonical_order() {
         ("a nullify that names a block", signed(1, VoteKind::Nullify, 1, 0), finalize),
         ("two nullifies", nullify, signed(1, VoteKind::Nullify, 1, 0)),
     ] {
-        assert!(!Contradiction { first, second }.is_well_formed(), "{what}");
+        assert!(!ConflictingVotes { first, second }.is_well_formed(), "{what}");
     }
 }
 

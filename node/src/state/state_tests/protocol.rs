@@ -1,7 +1,7 @@
 //! How the ledger handles the version signals and equivocation reports in blocks.
 
 use bizra_ledger::Report;
-use bizra_simplex::{Contradiction, SignedVote, Version};
+use bizra_simplex::{ConflictingVotes, SignedVote, Version};
 
 use super::*;
 
@@ -12,10 +12,10 @@ impl World {
         epoch: u64,
         proposer: u16,
         signals: u32,
-        contradictions: Vec<Contradiction>,
+        equivocations: Vec<ConflictingVotes>,
     ) -> BlockOutcome {
         let (epoch, proposer, signals) = (Epoch(epoch), ValidatorIndex(proposer), Version(signals));
-        let block = Block { epoch, proposer, signals, contradictions, ..self.block(&[]) };
+        let block = Block { epoch, proposer, signals, equivocations, ..self.block(&[]) };
         let mut writes = self.database.writes();
         let outcome = self.ledger.execute(&block, &[], &mut writes).unwrap();
         writes.commit_unsynced().unwrap();
@@ -30,10 +30,10 @@ impl World {
 }
 
 /// Two notarize votes that the validator behind an index of epoch 0 signed in one view.
-pub(super) fn contradiction(epoch: u64, signer: u16) -> Contradiction {
+pub(super) fn conflicting_votes(epoch: u64, signer: u16) -> ConflictingVotes {
     let Equivocation { first, second, .. } = equivocation(101 + signer as u8, epoch);
     let by_signer = |(vote, signature)| SignedVote { vote, signer: ValidatorIndex(signer), signature };
-    Contradiction::new(by_signer(first), by_signer(second))
+    ConflictingVotes::new(by_signer(first), by_signer(second))
 }
 
 /// P1, P2.
@@ -101,7 +101,7 @@ fn a_report_in_a_block_jails_like_a_transaction_and_is_included_once() {
     let mut world = world();
     assert_eq!(world.act(1, &Operation::ReserveStake { amount: 10_000 }), None);
     assert!(!world.ledger.is_reported(public(101), 0).unwrap());
-    let outcome = world.run_made(0, 2, 2, vec![contradiction(0, 0), contradiction(0, 1)]);
+    let outcome = world.run_made(0, 2, 2, vec![conflicting_votes(0, 0), conflicting_votes(0, 1)]);
     let report = |seed, slashed, failure| {
         let (owner, consensus_key) = (address(seed), public(100 + seed));
         Report { owner, consensus_key, slashed, slashed_reserved: slashed, failure }
@@ -117,12 +117,12 @@ fn a_report_in_a_block_jails_like_a_transaction_and_is_included_once() {
         assert!(world.ledger.is_reported(public(102), 0).unwrap());
         assert!(!world.ledger.is_reported(public(102), 1).unwrap(), "half of the power was jailed: again next epoch");
     }
-    let outcome = world.run_made(0, 2, 2, vec![contradiction(0, 0)]);
+    let outcome = world.run_made(0, 2, 2, vec![conflicting_votes(0, 0)]);
     assert_eq!(outcome.reports, [report(1, 0, Some(Failure::AlreadyPunished))]);
     // An invalid signature has no effect, and neither does a report about an unknown validator.
-    let mut forged = contradiction(0, 2);
+    let mut forged = conflicting_votes(0, 2);
     forged.second.signature = Signature([1; 64]);
-    let outcome = world.run_made(0, 2, 2, vec![forged, contradiction(0, 7)]);
+    let outcome = world.run_made(0, 2, 2, vec![forged, conflicting_votes(0, 7)]);
     assert_eq!(outcome.reports, [report(3, 0, Some(Failure::InvalidEvidence))]);
     world.run_to(32);
     assert_eq!(world.set_owners(32), [address(2), address(3), address(4)]);

@@ -171,7 +171,7 @@ pub fn built(view: u64, parent: Digest) -> Event {
         time_milliseconds: 0,
         checkpoint: bizra_simplex::Checkpoint::default(),
         boundary: None,
-        contradictions: Vec::new(),
+        equivocations: Vec::new(),
     }
 }
 

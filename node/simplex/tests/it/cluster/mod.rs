@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::{Digest, Epoch, Height, Millis, Power, Signature, ValidatorIndex, View};
 use bizra_simplex::{
-    Anchor, Block, Boundary, Certificate, Checkpoint, Config, Contradiction, Effect, Event, Message, Protocol, Record,
-    Safety, SignedVote, State, Timing, ValidatorSet, Verdict, Version, Vote, VoteKind,
+    Anchor, Block, Boundary, Certificate, Checkpoint, Config, ConflictingVotes, Effect, Event, Message, Protocol,
+    Record, Safety, SignedVote, State, Timing, ValidatorSet, Verdict, Version, Vote, VoteKind,
 };
 
 /// The boundary that the state at the cut-off height determines.
@@ -103,7 +103,7 @@ impl Cluster {
                         time_milliseconds: self.now,
                         checkpoint: self.checkpoint,
                         boundary: Some(NEXT_EPOCH),
-                        contradictions: vec![contradiction(0, 1, 3)],
+                        equivocations: vec![equivocation(0, 1, 3)],
                     }),
                     Effect::Check { block, .. } => {
                         events.push_back(Event::Checked(block.digest(), Verdict::Held));
@@ -177,13 +177,13 @@ pub fn by(leader: u16, block: Block) -> Block {
 }
 
 /// Two notarize votes of a validator in one view.
-pub fn contradiction(epoch: u64, view: u64, signer: u16) -> Contradiction {
+pub fn equivocation(epoch: u64, view: u64, signer: u16) -> ConflictingVotes {
     let vote = |digest| SignedVote {
         vote: Vote { epoch: Epoch(epoch), view: View(view), kind: VoteKind::Notarize, digest: Digest([digest; 32]) },
         signer: ValidatorIndex(signer),
         signature: Signature([0; 64]),
     };
-    Contradiction::new(vote(2), vote(1))
+    ConflictingVotes::new(vote(2), vote(1))
 }
 
 pub fn certificate(kind: VoteKind, view: u64, digest: Digest) -> Certificate {
