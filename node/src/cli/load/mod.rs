@@ -72,6 +72,14 @@ pub struct RunArgs {
     /// Number of sending accounts.
     #[arg(long, value_name = "COUNT", default_value = "1000")]
     pub accounts: NonZeroU32,
+    /// Size of each transfer's memo, at most 512. The default gives transfers of 256 bytes.
+    #[arg(
+        long,
+        value_name = "BYTES",
+        default_value_t = plan::DEFAULT_MEMO_BYTES,
+        value_parser = clap::value_parser!(u16).range(..=i64::from(bizra_transaction::MEMO_MAX_BYTES as u16))
+    )]
+    pub memo_bytes: u16,
     /// Seed from which the account keys are derived. Do not rely on it as a secret.
     #[arg(long, value_name = "TEXT", default_value = accounts::DEFAULT_SEED)]
     pub keys_seed: String,
@@ -149,7 +157,7 @@ impl RunArgs {
         progress(format_args!("signing {} transactions", self.transactions()));
         let streams = NonZeroUsize::new(clients.len()).unwrap_or(NonZeroUsize::MIN);
         let end = self.count.map_or(End::Seconds(self.duration.get().into()), |count| End::Count(count.get().into()));
-        let mut plan = Plan::new(plan::chain_id(&chain)?, keys, nonces, (end, rate), streams);
+        let mut plan = Plan::new((plan::chain_id(&chain)?, self.memo_bytes), keys, nonces, (end, rate), streams);
         let section = plan.sign(self.sign_ahead, chain.finalized_height);
 
         progress(format_args!("submitting {} a second to {} nodes", self.rate, clients.len()));

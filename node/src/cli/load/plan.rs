@@ -19,8 +19,11 @@ const FEE: u64 = 1;
 /// Cost of one transfer to its sender, in base units.
 pub(super) const COST: u64 = AMOUNT + FEE;
 
+/// Size of a transfer without a memo.
+pub(super) const TRANSFER_BYTES: u32 = 196;
+
 /// Pads a transfer to 256 bytes, the size used in benchmarks of other systems.
-const MEMO: [u8; 60] = [b'.'; 60];
+pub(super) const DEFAULT_MEMO_BYTES: u16 = 60;
 
 /// Blocks until a transfer expires. At 40 blocks per second, this outlasts a section and its drain time.
 const EXPIRY_BLOCKS: u64 = 90_000;
@@ -45,6 +48,7 @@ pub(super) struct Scheduled {
 /// The part of a run that is not signed yet.
 pub(super) struct Plan {
     chain: ChainId,
+    memo: Vec<u8>,
     keys: Arc<[SigningKey]>,
     /// The next nonce of each account.
     nonces: Vec<u64>,
@@ -80,13 +84,23 @@ impl Plan {
     /// Creates a plan for accounts with these keys and nonces. `rate` is in transactions per second and may change
     /// between sections.
     pub(super) fn new(
-        chain: ChainId,
+        (chain, memo_bytes): (ChainId, u16),
         keys: Vec<SigningKey>,
         nonces: Vec<u64>,
         (end, rate): (End, Arc<AtomicU32>),
         streams: NonZeroUsize,
     ) -> Self {
-        Self { chain, keys: keys.into(), nonces, streams, rate, end, signed: 0, begun: Duration::ZERO }
+        Self {
+            chain,
+            memo: vec![b'.'; memo_bytes.into()],
+            keys: keys.into(),
+            nonces,
+            streams,
+            rate,
+            end,
+            signed: 0,
+            begun: Duration::ZERO,
+        }
     }
 
     /// Returns the number of transactions still to sign, at the current rate.
@@ -144,7 +158,7 @@ impl Plan {
                 expiry_height,
                 recipient,
                 amount: AMOUNT,
-                memo: &MEMO,
+                memo: &self.memo,
             };
             transfer.sign(key).ok().map(|bytes| Scheduled { due: slot.due, bytes })
         };
@@ -187,7 +201,7 @@ mod tests {
         let (chain, keys) = (ChainId::new("demo-1").unwrap(), accounts::derive("test", 3));
         let rate = Arc::new(AtomicU32::new(60));
         let plan = (End::Count(607), Arc::clone(&rate));
-        let mut plan = Plan::new(chain, keys, vec![5, 0, 7], plan, NonZeroUsize::new(2).unwrap());
+        let mut plan = Plan::new((chain, DEFAULT_MEMO_BYTES), keys, vec![5, 0, 7], plan, NonZeroUsize::new(2).unwrap());
         // The first ten seconds are one section, and the rest is another.
         assert_eq!(plan.sign(10, 0).unwrap().iter().map(Vec::len).sum::<usize>(), 600);
         rate.store(10, Ordering::Relaxed);
@@ -208,7 +222,13 @@ mod tests {
     fn a_timed_plan_ends_on_time_when_the_rate_changes() {
         let (chain, keys) = (ChainId::new("demo-1").unwrap(), accounts::derive("test", 1));
         let rate = Arc::new(AtomicU32::new(2));
-        let mut plan = Plan::new(chain, keys, vec![0], (End::Seconds(25), Arc::clone(&rate)), NonZeroUsize::MIN);
+        let mut plan = Plan::new(
+            (chain, DEFAULT_MEMO_BYTES),
+            keys,
+            vec![0],
+            (End::Seconds(25), Arc::clone(&rate)),
+            NonZeroUsize::MIN,
+        );
         assert_eq!(plan.count(), 50);
         assert_eq!(plan.sign(12, 0).unwrap()[0].len(), 24);
         rate.store(1, Ordering::Relaxed);

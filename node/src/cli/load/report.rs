@@ -93,7 +93,7 @@ impl Report {
             targets: arguments.targets.len(),
             rate: arguments.rate.get(),
             accounts: arguments.accounts.get(),
-            transaction_bytes: 256,
+            transaction_bytes: super::plan::TRANSFER_BYTES + u32::from(arguments.memo_bytes),
             offered,
             ..Summary::default()
         };

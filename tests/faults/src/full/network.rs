@@ -22,6 +22,9 @@ use crate::{FaultError, VALIDATORS};
 
 const ACCOUNTS: u32 = 2_000;
 
+/// Blocks per epoch. A node keeps up to five epochs whatever its retention, and they must fit on the small volumes.
+const EPOCH_BLOCKS: u64 = 128;
+
 /// Duration of one run of the load generator, in seconds.
 const ROUND_SECONDS: &str = "10";
 
@@ -63,7 +66,7 @@ impl<'a> SmallNetwork<'a> {
         let make = |path: &PathBuf| GrowingVolume::make(path, arguments.filesystem, arguments.bytes(), &mut leftovers);
         let volumes = data.iter().map(make).collect::<Result<_, _>>()?;
         let accounts = load::genesis_accounts("bizra", ACCOUNTS, 1 << 40);
-        let layout = Layout::make(&root, &data, arguments.base_port, accounts)?;
+        let layout = Layout::with_epochs(&root, &data, arguments.base_port, accounts, EPOCH_BLOCKS)?;
         let nodes = layout.nodes.iter().map(|files| Node::new(arguments.node.clone(), files.clone())).collect();
         Ok(Self { arguments, interrupted, root, layout, nodes, volumes, seen: Arc::default(), leftovers })
     }
@@ -159,7 +162,9 @@ impl<'a> SmallNetwork<'a> {
         let (rate, accounts) = (self.arguments.rate.to_string(), ACCOUNTS.to_string());
         let line =
             ["load", "--target", &targets, "--rate", &rate, "--accounts", &accounts, "--duration", ROUND_SECONDS];
-        let load = Load::try_parse_from(line).map_err(|error| setup(&error))?.run;
+        let mut load = Load::try_parse_from(line).map_err(|error| setup(&error))?.run;
+        // The largest transfers fill a volume fastest.
+        load.memo_bytes = bizra_transaction::MEMO_MAX_BYTES as u16;
         let summary = tokio::runtime::Runtime::new().map_err(|error| setup(&error))?.block_on(load.measure());
         if self.interrupted.load(Ordering::Relaxed) {
             return Err(FaultError::Interrupted);
