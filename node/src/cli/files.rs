@@ -1,4 +1,4 @@
-//! Reads the files that users pass to commands.
+//! Reads and checks the files that users pass to commands.
 
 use std::path::Path;
 
@@ -6,6 +6,23 @@ use bizra_proto::text;
 use serde::de::DeserializeOwned;
 
 use super::termination::CliError;
+use crate::configuration::Configuration;
+use crate::snapshot::DatabaseFolders;
+use crate::storage::format;
+
+/// Loads the configuration of a node whose database this version can read.
+pub(super) fn node_configuration(path: &Path) -> Result<Configuration, CliError> {
+    let configuration = crate::configuration::load(path).map_err(CliError::stopped)?;
+    require_known_format(&configuration.data_dir)?;
+    Ok(configuration)
+}
+
+/// Fails with `DatabaseTooNew` if a later version has converted a database in `data_dir`.
+pub(super) fn require_known_format(data_dir: &Path) -> Result<(), CliError> {
+    DatabaseFolders::new(data_dir).opened_at_start().iter().try_for_each(|directory| {
+        format::too_new(directory).map_err(CliError::stopped)?.map_or(Ok(()), |refusal| Err(CliError::TooNew(refusal)))
+    })
+}
 
 /// Reads a text file.
 pub(super) fn read(path: &Path) -> Result<String, CliError> {

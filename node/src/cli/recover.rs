@@ -200,7 +200,7 @@ impl RecoverCommand {
 
 impl ReportArgs {
     fn run(self) -> Result<(), CliError> {
-        let configuration = crate::configuration::load(&self.config).map_err(CliError::stopped)?;
+        let configuration = files::node_configuration(&self.config)?;
         let report = recovery::report(&configuration).map_err(CliError::stopped)?;
         let mut file = serde_json::to_vec_pretty(&report).map_err(CliError::failed)?;
         file.push(b'\n');
@@ -316,7 +316,7 @@ impl JoinArgs {
 
 impl ApplyArgs {
     fn run(self) -> Result<(), CliError> {
-        let configuration = crate::configuration::load(&self.config).map_err(CliError::stopped)?;
+        let configuration = files::node_configuration(&self.config)?;
         let document = read_document(&self.document)?;
         let (number, epoch) = (document.number, document.epoch);
         let node = &configuration.node_name;

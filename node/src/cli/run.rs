@@ -7,12 +7,11 @@ use bizra_simplex::Version;
 use clap::Args;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+use super::files;
 use super::signals::StopSignals;
 use super::termination::CliError;
 use crate::configuration::Configuration;
 use crate::node::Node;
-use crate::snapshot::DatabaseFolders;
-use crate::storage::format;
 
 /// Run a node until it receives SIGTERM or Ctrl-C.
 #[derive(Args, Clone, Debug)]
@@ -49,14 +48,9 @@ impl RunCommand {
         raise_file_limit();
         let mut signals = StopSignals::listen().map_err(CliError::failed)?;
         let Self { config, history, traces, protocol_version_limit, stop_on_stdin_close } = self;
-        let configuration = crate::configuration::load(&config).map_err(CliError::stopped)?;
+        let configuration = files::node_configuration(&config)?;
         crate::configuration::warn_about_ignored_settings(&config);
         let configuration = Configuration { history, traces, ..configuration };
-        for directory in DatabaseFolders::new(&configuration.data_dir).opened_at_start() {
-            if let Some(refusal) = format::too_new(&directory).map_err(CliError::stopped)? {
-                return Err(CliError::TooNew(refusal));
-            }
-        }
         let versions = Versions { limit: protocol_version_limit.map(Version), ..Versions::LATEST };
         let stop = async move { signals.wait_for(stop_on_stdin_close).await };
         Node::run(configuration, &config, versions, stop).await.map_err(CliError::Stopped)

@@ -6,6 +6,7 @@ use std::time::Instant;
 use bizra_proto::exit::{ExitReason, Termination};
 use clap::Args;
 
+use super::files;
 use super::output::{OutputArgs, progress};
 use super::termination::CliError;
 use crate::configuration::LoadedGenesis;
@@ -35,6 +36,7 @@ pub struct DatabaseArgs {
 
 impl DatabaseArgs {
     pub(super) fn directory(&self) -> Result<PathBuf, CliError> {
+        files::require_known_format(&self.data_dir)?;
         let directory = self.data_dir.join("database");
         if directory.join("CURRENT").exists() {
             return Ok(directory);
