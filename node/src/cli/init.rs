@@ -95,6 +95,7 @@ impl InitKey {
             let folder = SignerFolder::open(&self.data_dir, &self.volume_id)?;
             let key = folder.consensus_key()?;
             folder.tls_key()?;
+            folder.pinned_restarts()?;
             let Some(genesis) = folder.pinned_genesis()? else { return Ok(false) };
             let binding = consensus::binding(genesis, &self.volume_id, key.public_key());
             consensus::is_record_refused(&folder, &binding)

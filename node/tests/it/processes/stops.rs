@@ -75,6 +75,15 @@ fn a_database_of_a_later_format_has_its_own_exit_reason_and_stays_usable() {
     let said: serde_json::Value = serde_json::from_slice(&std::fs::read(log).unwrap()).unwrap();
     assert_eq!((output.status.code(), said["reason"].as_str()), (Some(19), Some("DatabaseTooNew")), "{said}");
     assert!(said["message"].as_str().unwrap().contains("format 99"), "{said}");
+    let (data, genesis, config) = (devnet.path("v0"), devnet.path("genesis.json"), devnet.path("v0/node.toml"));
+    for command in [
+        &["verify", "--data-dir", &data, "--genesis", &genesis][..],
+        &["replay", "--data-dir", &data, "--genesis", &genesis],
+        &["recover", "report", "--config", &config, "--out", "-"],
+    ] {
+        let error = run_command(command).unwrap_err();
+        assert!(error.contains("DatabaseTooNew"), "{command:?}: {error}");
+    }
     std::fs::remove_file(marker).unwrap();
     bizra_node::storage::check_files(devnet.path("v0/database").as_ref()).unwrap();
 }
@@ -171,6 +180,11 @@ fn replace_refused_moves_rejected_keys_aside_and_keeps_valid_ones() {
     assert!(init("pod-1").is_err());
     assert_eq!(key(), second);
     init("pod-2").unwrap();
-    assert_ne!(key(), second);
+    let third = key();
+    assert_ne!(third, second);
+    // The node also rejects a directory that lacks one of its restart documents.
+    std::fs::write(devnet.path("v0/signer/restart-2"), "{}").unwrap();
+    init("pod-3").unwrap();
+    assert_ne!(key(), third);
     assert!(init("../x").is_err(), "the ID must not be a path");
 }
