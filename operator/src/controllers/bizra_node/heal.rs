@@ -10,17 +10,17 @@
 //! generated only for a node without voting power, or if a Validator can rotate to the new key on the chain.
 
 use bizra_proto::{
-    exit::{ExitReason, Termination},
+    exit::ExitReason,
     v1::{NodeStatus, SyncState},
 };
 use k8s_openapi::{
-    api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod},
+    api::core::v1::{ContainerStatus, Pod},
     apimachinery::pkg::apis::meta::v1::Time,
     jiff::{SignedDuration, Timestamp},
 };
 use kube::ResourceExt as _;
 
-use super::{history, observe::Observed};
+use super::{history, observe::Observed, termination};
 use crate::{
     api::{BizraNode, Repair, RepairAction, RepairCause, condition},
     domain::{
@@ -110,7 +110,7 @@ pub fn decide(node: &BizraNode, observed: &Observed) -> Healing {
     healing
 }
 
-/// Withdraws a pending resync that would give up history.
+/// Withdraws a pending resync that would discard history.
 fn protect_history(node: &BizraNode, observed: &Observed, healing: Healing) -> Healing {
     let (Some(pod), Some(repair)) = (&observed.pod, &healing.repair) else { return healing };
     let is_pending = |repair: &Repair| pod.metadata.uid.as_ref() == Some(&repair.pod_uid);
@@ -238,7 +238,8 @@ fn with_fault(observed: &Observed, pod: &Pod, recorded: Option<Repair>, (cause, 
     }
     if tried >= REPAIRS_MAX {
         let message = format!(
-            "{what}; {tried} repairs failed and automatic repair has stopped; see the runbook repair-exhausted"
+            r#"{what}; {tried} repairs failed and automatic repair has stopped; fix the cause, then run `kubectl patch bizranode {} --subresource status --type merge -p '{{"status":{{"repair":null}}}}'` (runbook repair-exhausted)"#,
+            pod.name_any()
         );
         return Healing {
             fault: Some(Reason::new("RepairExhausted", message)),
@@ -282,11 +283,8 @@ fn diagnose(node: &BizraNode, observed: &Observed, pod: &Pod) -> Option<Diagnosi
     }
     let container = pod::node_status(pod)?;
     let runs = container_runs(pod);
-    if !runs
-        && let Some(terminated) = last_termination(container)
-        && reason_of(terminated) == Some(ExitReason::DatabaseCorrupt)
-    {
-        return Some(Diagnosis::Corrupt(format!("the node stopped: {}", termination_message(terminated))));
+    if !runs && let Some(what) = stopped_with(container, ExitReason::DatabaseCorrupt) {
+        return Some(Diagnosis::Corrupt(what));
     }
     if let Some(what) = crashing(observed, container, runs) {
         return Some(Diagnosis::Crashing(what));
@@ -305,53 +303,39 @@ fn refused_keys(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref().filter(|_| !container_runs(pod))?;
     let mut init = status.init_container_statuses.iter().flatten();
     let key = init.find(|container| container.name == pod::KEY_CONTAINER);
-    let terminations = [key.and_then(last_termination), pod::node_status(pod).and_then(last_termination)];
-    let terminated = terminations
-        .into_iter()
-        .flatten()
-        .find(|terminated| reason_of(terminated) == Some(ExitReason::SigningRecordRefused))?;
-    Some(format!("the node stopped: {}", termination_message(terminated)))
+    let mut containers = key.into_iter().chain(pod::node_status(pod));
+    containers.find_map(|container| stopped_with(container, ExitReason::SigningRecordRefused))
 }
 
 /// True if the node has stopped and its termination message reports a full volume.
 pub fn is_stopped_by_full_volume(pod: &Pod) -> bool {
-    let terminated = pod::node_status(pod).and_then(last_termination);
-    !container_runs(pod) && terminated.is_some_and(|terminated| reason_of(terminated) == Some(ExitReason::VolumeFull))
+    let stopped = pod::node_status(pod).and_then(|container| stopped_with(container, ExitReason::VolumeFull));
+    !container_runs(pod) && stopped.is_some()
 }
 
-/// The container's most recent termination, whether current or previous.
-pub(super) fn last_termination(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
-    let now = container.state.as_ref().and_then(|state| state.terminated.as_ref());
-    now.or_else(|| container.last_state.as_ref()?.terminated.as_ref())
+/// Describes the container's most recent termination, if it had this reason.
+fn stopped_with(container: &ContainerStatus, reason: ExitReason) -> Option<String> {
+    let exit = termination::last_reason(container).filter(|exit| termination::is(exit, reason))?;
+    Some(format!("the node stopped: {}", quote(&exit)))
 }
 
-/// The exit reason that the node reported.
-fn reason_of(terminated: &ContainerStateTerminated) -> Option<ExitReason> {
-    let termination = serde_json::from_str::<Termination>(terminated.message.as_deref().unwrap_or_default());
-    termination.map(|termination| termination.reason).ok().or_else(|| ExitReason::from_code(terminated.exit_code))
-}
-
-fn termination_message(terminated: &ContainerStateTerminated) -> String {
-    let message = terminated.message.as_deref().unwrap_or_default();
-    let text = match serde_json::from_str::<Termination>(message) {
-        Ok(termination) => format!("{}: {}", termination.reason, termination.message),
-        Err(_) => format!("exit code {} {message}", terminated.exit_code),
-    };
-    shorten(text.trim_end(), TERMINATION_MESSAGE_MAX_BYTES)
+fn quote(exit: &Reason) -> String {
+    shorten(format!("{}: {}", exit.code, exit.message).trim_end(), TERMINATION_MESSAGE_MAX_BYTES)
 }
 
 fn crashing(observed: &Observed, container: &ContainerStatus, runs: bool) -> Option<String> {
-    // A corrupt database is diagnosed separately, even while the kubelet restarts the container.
-    let terminated = last_termination(container)
-        .filter(|terminated| terminated.exit_code != 0 && reason_of(terminated) != Some(ExitReason::DatabaseCorrupt))?;
+    let terminated = termination::last(container).filter(|terminated| terminated.exit_code != 0)?;
+    let exit = termination::reason(&container.name, terminated);
     let is_recent = terminated.finished_at.as_ref().is_none_or(|at| since(observed.now, at) < CRASH_LOOP_WINDOW);
-    if container.restart_count < CRASHES_MIN || (runs && !is_recent) {
+    // A corrupt database is diagnosed separately, even while the kubelet restarts the container.
+    let is_corrupt = termination::is(&exit, ExitReason::DatabaseCorrupt);
+    if is_corrupt || container.restart_count < CRASHES_MIN || (runs && !is_recent) {
         return None;
     }
     Some(format!(
         "the node's container has exited {} times, most recently with {}",
         container.restart_count,
-        termination_message(terminated)
+        quote(&exit)
     ))
 }
 

@@ -70,14 +70,14 @@ pub(super) fn refusal_to_resync(node: &BizraNode, observed: &Observed) -> Option
         let keeps = observed.is_full_node(node) && retention(node, observed).is_none() && own.height > 0;
         return (keeps && source(own.oldest).is_none()).then(|| {
             let oldest = own.oldest;
-            format!("it is not resynced while no other node keeps the history from block {oldest}; to give that up, {delete}")
+            format!("it is not resynced while no other node keeps the history from block {oldest}; to discard that history, {delete}")
         });
     }
     let next = match source(1) {
         _ if !observed.is_full_node(node) => "remove `archive` from its spec to let the operator repair it".to_owned(),
         Some(source) => format!("to replay the history from {source}, {delete}"),
         None => format!(
-            "no node that is in sync keeps the full history, and validators do not prune; to give it up, remove `archive` from the spec and {delete}"
+            "no node that is in sync keeps the full history, and validators do not prune; to discard it, remove `archive` from the spec and {delete}"
         ),
     };
     Some(format!("an archive is never resynced automatically; {next}"))

@@ -11,7 +11,7 @@ use bizra_proto::{
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
-use super::{heal::last_termination, observe::Observed, report::termination_reason};
+use super::{observe::Observed, termination};
 use crate::{
     api::{BizraNode, ImageSpec, USED_IMAGES_MAX, UsedImage},
     domain::{conditions::Reason, quorum::container_runs},
@@ -38,7 +38,7 @@ pub fn used(node: &BizraNode, observed: &Observed) -> Vec<UsedImage> {
 /// Adds what a pod and its node's status show.
 fn note(images: &mut Vec<UsedImage>, pod: &Pod, polled: Option<&NodeStatus>) {
     let Some((reference, container)) = pod::image(pod).zip(pod::node_status(pod)) else { return };
-    let exit = last_termination(container).map(|terminated| termination_reason(&container.name, terminated));
+    let exit = termination::last_reason(container);
     if exit.is_none() && !container_runs(pod) {
         return;
     }
@@ -85,7 +85,7 @@ pub fn database_formats(polled: &NodeStatus) -> (u32, u32) {
 
 fn is_too_old(exit: &Reason) -> bool {
     exit.code == DatabaseTooNew::REASON
-        || exit.code == ExitReason::UpgradeRequired.to_string()
+        || termination::is(exit, ExitReason::UpgradeRequired)
         || exit.message.contains(UNKNOWN_FAMILIES)
 }
 

@@ -8,6 +8,7 @@ pub mod images;
 pub mod observe;
 pub mod plan;
 pub mod report;
+pub mod termination;
 
 use std::{sync::Arc, time::Duration};
 

@@ -15,7 +15,7 @@ use super::{
 use crate::{
     api::{
         Activity, BizraNode, BizraNodeStatus, ImageSpec, Permit, PermitPurpose, Reconciliation, Repair, RepairAction,
-        RepairCause, Signing, condition,
+        RepairCause, Signing, UsedImage, condition,
     },
     controllers::{
         ReconcileError, jailings,
@@ -98,6 +98,8 @@ pub struct Plan {
     pub replacement: Option<Box<Pod>>,
     /// The repair that the eviction executes. `None` if the eviction is for a spec change.
     pub repairs: Option<Repair>,
+    /// The images that have started on the volume, including the current pod's.
+    pub images: Vec<UsedImage>,
     /// Why the pod keeps a newer image than the spec asks for.
     pub refused_image: Option<Reason>,
     /// The diagnosis and repair decision.
@@ -138,6 +140,7 @@ pub fn plan(node: &BizraNode, observed: &Observed, default_image: &ImageSpec) ->
             key: KeyReading::Absent,
             up_to_date: None,
             revision: None,
+            images: images::used(node, observed),
             refused_image: None,
             eviction: None,
             replacement: None,
@@ -465,7 +468,7 @@ impl Planner<'_> {
         let settled = settled.map(node_builder::parse_image);
         let default_image = settled.as_ref().unwrap_or(default_image);
         let mut image = node_builder::complete_image(&self.node.spec.template.image, default_image);
-        if let Some((kept, refusal)) = images::substitute(self.node, &images::used(self.node, self.observed), &image) {
+        if let Some((kept, refusal)) = images::substitute(self.node, &self.plan.images, &image) {
             image = kept;
             self.plan.refused_image = Some(refusal);
         }

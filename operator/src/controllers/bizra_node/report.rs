@@ -1,12 +1,9 @@
 //! Computes a node's status as a pure function of spec, observation and outcome. The status is written last, and only
 //! if it changed.
 
-use bizra_proto::{
-    exit::{DatabaseTooNew, ExitReason, Termination},
-    v1::{NodeStatus, SigningState, SyncState},
-};
+use bizra_proto::v1::{NodeStatus, SigningState, SyncState};
 use k8s_openapi::{
-    api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod},
+    api::core::v1::{ContainerStatus, Pod},
     jiff::{SignedDuration, Timestamp},
 };
 use kube::{Resource as _, ResourceExt as _};
@@ -15,6 +12,7 @@ use super::{
     history, images,
     observe::Observed,
     plan::{Blocker, Plan, Suspension},
+    termination,
 };
 use crate::{
     api::{BizraNode, BizraNodeStatus, Network, VolumeStatus, condition},
@@ -212,7 +210,7 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
         repair: plan.healing.repair.clone(),
         protocol_version: started.map(|polled| polled.protocol_version.into()).or(old.protocol_version),
         database_format: started.map(|polled| images::database_formats(polled).0.into()).or(old.database_format),
-        images: images::used(node, observed),
+        images: plan.images.clone(),
     }
 }
 
@@ -448,7 +446,7 @@ fn pod_failure(pod: &Pod) -> Option<Reason> {
 fn container_failure(container: &ContainerStatus) -> Option<Reason> {
     let state = container.state.as_ref()?;
     if let Some(terminated) = state.terminated.as_ref().filter(|terminated| terminated.exit_code != 0) {
-        return Some(termination_reason(&container.name, terminated));
+        return Some(termination::reason(&container.name, terminated));
     }
     let waiting = state.waiting.as_ref()?;
     let code = waiting.reason.clone().unwrap_or_default();
@@ -457,28 +455,9 @@ fn container_failure(container: &ContainerStatus) -> Option<Reason> {
     }
     let before = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());
     Some(match before.filter(|before| before.exit_code != 0) {
-        Some(before) => termination_reason(&container.name, before),
+        Some(before) => termination::reason(&container.name, before),
         None => Reason::new(&code, format!("{}: {}", container.name, waiting.message.clone().unwrap_or_default())),
     })
-}
-
-/// The reason and message from a stopped node's termination message.
-pub fn termination_reason(container: &str, terminated: &ContainerStateTerminated) -> Reason {
-    let message = terminated.message.as_deref().unwrap_or_default();
-    if let Ok(termination) = serde_json::from_str::<Termination>(message) {
-        return Reason::new(&termination.reason.to_string(), termination.message);
-    }
-    if terminated.exit_code == i32::from(DatabaseTooNew::CODE) {
-        let document = serde_json::from_str::<serde_json::Value>(message).unwrap_or_default();
-        return Reason::new(DatabaseTooNew::REASON, document["message"].as_str().unwrap_or(message));
-    }
-    match ExitReason::from_code(terminated.exit_code) {
-        Some(reason) => Reason::new(&reason.to_string(), message),
-        None => Reason::new(
-            "ContainerFailed",
-            format!("container {container} exited with code {}: {message}", terminated.exit_code),
-        ),
-    }
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use kube::ResourceExt as _;
 use super::{observe::Observed, roll::Progress};
 use crate::{
     api::{BizraNode, ImageSpec, Network, condition},
-    controllers::bizra_node::{images, report::termination_reason},
+    controllers::bizra_node::{images, termination},
     domain::{
         conditions::{Reason, find},
         ownership::{Ownership, ownership},
@@ -113,7 +113,7 @@ fn evaluate(node: &BizraNode, pod: Option<&Pod>, reference: &str, overdue: Times
     let status = pod::node_status(pod);
     if let Some(status) = status.filter(|status| status.restart_count > 0) {
         let ended = status.last_state.as_ref().and_then(|state| state.terminated.as_ref());
-        let why = ended.map(|ended| termination_reason(&status.name, ended));
+        let why = ended.map(|ended| termination::reason(&status.name, ended));
         let why = why.map(|why| format!(" ({}: {})", why.code, shorten(&why.message, TERMINATION_MESSAGE_MAX_BYTES)));
         return Err(NotPassed::Failure(format!("has restarted{}", why.unwrap_or_default())));
     }
