@@ -1,4 +1,4 @@
-//! Tests that the operator recovers from what is in the cluster alone, and that the advice of a stalled Network works.
+//! Tests that the operator recovers from what is in the cluster alone.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use bizra_operator::{
     resources::{claim, labels},
 };
 use bizra_test_support::{
-    kubelet::{Fault, Kubelet},
+    kubelet::Kubelet,
     scenario::{Scenario, eventually},
 };
 use k8s_openapi::api::{
@@ -64,12 +64,12 @@ async fn wait_for_none(scenario: &Scenario, what: &str, matches: impl Fn(&str, &
     .await;
 }
 
-async fn delete_network(scenario: &Scenario) {
+pub(crate) async fn delete_network(scenario: &Scenario) {
     scenario.api::<Network>().delete("demo", &DeleteParams::background()).await.unwrap();
     wait_for_none(scenario, "only the genesis is left", |_, object| object.name_any() != "demo-genesis").await;
 }
 
-async fn change(scenario: &Scenario, spec: Value) {
+pub(crate) async fn change(scenario: &Scenario, spec: Value) {
     let patch = Patch::Merge(json!({"spec": spec}));
     scenario.api::<Network>().patch("demo", &PatchParams::default(), &patch).await.unwrap();
 }
@@ -80,14 +80,14 @@ async fn pods(scenario: &Scenario) -> BTreeMap<String, String> {
 }
 
 /// Waits until the Network is stalled for this reason, and checks that its message has this advice.
-async fn stalls(scenario: &Scenario, reason: &str, advice: &str) {
+pub(crate) async fn stalls(scenario: &Scenario, reason: &str, advice: &str) {
     let network = scenario.wait_for_condition("demo", condition::STALLED, "True", Some(reason)).await;
     let message = find(&network.status.unwrap().conditions, condition::STALLED).unwrap().message.clone();
     assert!(message.contains(advice), "{message}");
 }
 
 /// Waits until the Network is ready and every node has its current spec.
-async fn settles(scenario: &Scenario) {
+pub(crate) async fn settles(scenario: &Scenario) {
     eventually("the Network is ready and up to date", || async {
         let network = scenario.api::<Network>().get("demo").await.unwrap();
         let conditions = network.status.unwrap_or_default().conditions;
@@ -291,43 +291,4 @@ async fn a_stuck_rollout_is_corrected_during_hibernation_and_a_pause_counts_the_
     assert_ne!(find(&paused, condition::UP_TO_DATE).unwrap().status, "True");
     scenario.reconcile("demo").await;
     assert_eq!(pods(&scenario).await, before);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "stalls a network five times; make test-all runs it"]
-async fn following_the_message_of_a_stalled_network_makes_it_ready() {
-    let scenario = Scenario::new("advice").await;
-    let (kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
-    let _operator = scenario.operator();
-    let maps = scenario.api::<ConfigMap>();
-
-    // Another network's object is not adopted.
-    let other = json!({"metadata": {"name": "demo-v0-config", "labels": labels::of_node("other", "demo-v0")}});
-    maps.create(&PostParams::default(), &serde_json::from_value(other).unwrap()).await.unwrap();
-    scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
-    stalls(&scenario, "NameTaken", "ConfigMap demo-v0-config is not owned by this BizraNode; delete").await;
-    maps.delete("demo-v0-config", &DeleteParams::default()).await.unwrap();
-    settles(&scenario).await;
-
-    let mut genesis = maps.get("demo-genesis").await.unwrap();
-    maps.delete("demo-genesis", &DeleteParams::default()).await.unwrap();
-    stalls(&scenario, "GenesisLost", "ConfigMap demo-genesis is missing; restore it").await;
-    (genesis.metadata.uid, genesis.metadata.resource_version) = (None, None);
-    maps.create(&PostParams::default(), &genesis).await.unwrap();
-    settles(&scenario).await;
-
-    change(&scenario, json!({"networkPolicy": {"clients": [{}]}})).await;
-    stalls(&scenario, "InvalidNetworkPolicyPeer", "clients").await;
-    change(&scenario, json!({"networkPolicy": null})).await;
-    settles(&scenario).await;
-
-    kubelet.faults.lock().unwrap().extend(["demo-v1", "demo-v2"].map(|name| (name.to_owned(), Fault::Keyless)));
-    stalls(&scenario, "QuorumLost", "keep all PVCs; reattach the original volumes").await;
-    kubelet.faults.lock().unwrap().clear();
-    settles(&scenario).await;
-
-    change(&scenario, json!({"canary": {"pool": "readers"}, "image": {"tag": "next"}})).await;
-    stalls(&scenario, "CanaryMissing", "change spec.canary").await;
-    change(&scenario, json!({"canary": null})).await;
-    settles(&scenario).await;
 }

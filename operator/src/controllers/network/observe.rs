@@ -231,7 +231,11 @@ async fn authorities(
         let name = secret.name_any();
         match StoredAuthority::read(secret) {
             Ok(stored) => authorities.extend(stored),
-            Err(error) => unreadable = Some(format!("Secret {own}/{name} cannot be read: {error}")),
+            Err(error) => {
+                unreadable = Some(format!(
+                    "Secret {own}/{name} cannot be read: {error}; restore it from a backup, or delete it to get a new CA"
+                ));
+            }
         }
     }
     // Do not cache the result of a live read: the writes that follow may change the CAs.
