@@ -63,6 +63,16 @@ impl World {
         self.observed.statuses.insert(format!("demo-v{ordinal}"), ReportedStatus::Unknown("no response".to_owned()));
     }
 
+    /// A rollout whose first validator has just restarted with this image.
+    fn updating_to(tag: &str) -> Self {
+        let mut world = Self::new();
+        world.image(tag);
+        world.decide();
+        world.decide();
+        world.restart(0, "pod-0b");
+        world
+    }
+
     fn image(&mut self, tag: &str) {
         self.network.spec.template.image.tag = Some(tag.to_owned());
     }
@@ -212,11 +222,7 @@ fn a_revert_to_an_image_that_is_too_old_is_reported_until_the_spec_is_corrected(
 
 #[test]
 fn a_revision_that_works_elsewhere_is_stopped_but_not_rolled_back() {
-    let mut world = World::new();
-    world.image("next");
-    world.decide();
-    world.decide();
-    world.restart(0, "pod-0b");
+    let mut world = World::updating_to("next");
     world.decide();
     world.decide();
     world.restart(1, "pod-1b");
@@ -258,11 +264,7 @@ fn a_lost_pod_recreated_from_the_previous_template_gets_a_new_permit() {
 
 #[test]
 fn an_unproven_revision_is_rolled_back_in_time_even_if_its_permit_was_lost() {
-    let mut world = World::new();
-    world.image("broken");
-    world.decide();
-    world.decide();
-    world.restart(0, "pod-0b");
+    let mut world = World::updating_to("broken");
     world.observed.pods[0].status = None;
     world.network.status.as_mut().unwrap().permit = None;
     assert_eq!(world.decide().permit.map(|permit| permit.pod_uid).as_deref(), Some("pod-0b"));
@@ -358,11 +360,7 @@ fn without_a_quorum_every_failing_node_is_updated_and_no_running_one() {
 
 #[test]
 fn without_a_quorum_a_running_node_does_not_miss_its_deadline() {
-    let mut world = World::new();
-    world.image("next");
-    world.decide();
-    world.decide();
-    world.restart(0, "pod-0b");
+    let mut world = World::updating_to("next");
     world.silence(0);
     let running = world.observed.pods.clone();
     (1..3).for_each(|ordinal| world.observed.pods[ordinal].status = None);
@@ -377,11 +375,7 @@ fn without_a_quorum_a_running_node_does_not_miss_its_deadline() {
 
 #[test]
 fn without_a_quorum_an_image_that_is_known_to_fail_does_not_spread() {
-    let mut world = World::new();
-    world.image("broken");
-    world.decide();
-    world.decide();
-    world.restart(0, "pod-0b");
+    let mut world = World::updating_to("broken");
     (0..2).for_each(|ordinal| crash(&mut world, ordinal));
     world.decide();
     assert_eq!(world.tags(), ["broken", "dev", "dev", "dev"]);
@@ -665,11 +659,7 @@ fn after_a_jailing_no_node_is_updated_until_it_is_acknowledged() {
 
 #[test]
 fn an_update_in_progress_completes_after_a_jailing_and_no_other_starts() {
-    let mut world = World::new();
-    world.image("next");
-    world.decide();
-    world.decide();
-    world.restart(0, "pod-0b");
+    let mut world = World::updating_to("next");
     world.silence(0);
     jail(&mut world, 3);
     assert_eq!(world.decide().permit.map(|permit| permit.node).as_deref(), Some("demo-v0"), "it is down already");
