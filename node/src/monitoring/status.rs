@@ -125,7 +125,7 @@ pub fn readiness(status: &NodeStatus) -> Result<(), String> {
 /// Explains why a node cannot get the next block that it needs.
 pub fn unavailable_block(height: u64) -> String {
     format!(
-        "cannot catch up: no connected peer keeps block {height}; add a peer that keeps it, or give up this node's \
+        "cannot catch up: no connected peer keeps block {height}; add a peer that keeps it, or discard this node's \
          history: with `retention.archive = false` and `sync.snapshot = true`, it continues from a snapshot"
     )
 }

@@ -65,7 +65,7 @@ async fn receive(mut requests: Streaming<RelayRequest>, mut submitter: StreamSub
     }
 }
 
-/// The admission results, and a response without any whenever the volume becomes low or has room again.
+/// The admission results, and a response without any whenever the volume becomes low or recovers.
 fn answers(
     events: StreamEvents,
     volume: watch::Receiver<VolumeState>,

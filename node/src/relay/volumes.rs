@@ -2,7 +2,7 @@
 //!
 //! Every validator stores the batches of all the others, so rejecting its own clients does not protect a validator. A
 //! validator therefore keeps a relay stream open to each other one, on which that one reports a low volume. It rejects
-//! submissions as soon as the validators that have room are no quorum. A faulty minority cannot cause that.
+//! submissions as soon as the validators with free space are no quorum. A faulty minority cannot cause that.
 
 use std::collections::HashMap;
 use std::sync::Arc;

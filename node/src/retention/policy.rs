@@ -11,10 +11,10 @@ use crate::state::{forget_history, forget_receipts};
 use crate::storage::{Database, StorageError};
 use crate::volume::Usage;
 
-/// With `fit`, pruning begins when the room for transactions falls below this share of the volume.
+/// With `fit`, pruning begins when the headroom falls below this share of the volume.
 const FIT_MARGIN_DIVISOR: u64 = 16;
 
-/// The same without `fit`. It is less than the room at which the operator expands a volume, so expansion comes first.
+/// The same without `fit`. It is less than the headroom at which the operator expands a volume, so expansion comes first.
 const MARGIN_DIVISOR: u64 = 32;
 
 /// The share of the volume that is freed in addition to the shortfall. Each round rewrites the retained tables, so
@@ -82,7 +82,7 @@ impl Retention {
     /// True if pruning under disk pressure can free enough to keep this volume from filling.
     pub fn is_bounded(&self, usage: Usage) -> bool {
         // A new chain has no blocks that are old enough yet.
-        let is_early = self.fits() && usage.room_bytes() > usage.space.total_bytes / 2;
+        let is_early = self.fits() && usage.headroom_bytes() > usage.space.total_bytes / 2;
         let frees_quarter = |bounds: Bounds| {
             let prunable = self.pressure_limit(&bounds).saturating_sub(bounds.oldest);
             prunable > bounds.executed.saturating_sub(bounds.oldest) / 4

@@ -66,7 +66,7 @@ fn unasked_a_node_prunes_only_under_pressure_and_only_what_an_archive_holds() {
 }
 
 #[test]
-fn fit_prunes_until_there_is_room_and_drops_the_receipts_too() {
+fn fit_prunes_until_there_is_headroom_and_drops_the_receipts_too() {
     let mut chain = chain();
     let fit = retention(&chain, RetentionConfiguration::FIT, 0);
     assert_eq!(settle(&chain, fit.clone(), || ROOMY), 0);
@@ -106,7 +106,7 @@ fn a_failure_is_counted_and_pruning_resumes() {
     let wait = |done: &dyn Fn() -> bool| {
         let started = Instant::now();
         while !done() {
-            assert!(started.elapsed() < Duration::from_mins(1));
+            assert!(started.elapsed() < bizra_test_support::HANG_TIMEOUT);
             std::thread::sleep(STEP_PAUSE);
         }
     };

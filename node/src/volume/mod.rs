@@ -27,7 +27,7 @@ pub struct VolumeState {
     pub usage: Usage,
     /// True while the free space is below the reserve.
     pub is_low: bool,
-    /// How fast the room for transactions has recently shrunk.
+    /// How fast the headroom has recently shrunk.
     pub growth_bytes_per_second: u64,
     /// True if pruning will free space before the reserve is reached.
     pub is_bounded: bool,
@@ -43,7 +43,7 @@ impl VolumeState {
         status.volume_seconds_until_full = match self {
             Self { is_low: true, .. } => Some(0),
             Self { is_bounded: true, .. } => None,
-            _ => self.usage.room_bytes().checked_div(self.growth_bytes_per_second),
+            _ => self.usage.headroom_bytes().checked_div(self.growth_bytes_per_second),
         };
     }
 }
@@ -73,7 +73,7 @@ impl VolumeMonitor {
                 let message = "the volume is nearly full; rejecting submissions until it is expanded or pruned";
                 tracing::warn!(free_bytes, reserve_bytes, "{message}");
             } else if was_low && !is_low {
-                tracing::info!(free_bytes, reserve_bytes, "the volume has room for transactions again");
+                tracing::info!(free_bytes, reserve_bytes, "the volume has enough free space again");
             }
             let (growth_bytes_per_second, is_bounded) = (growth.bytes_per_second(), is_bounded(usage));
             sender.send_replace(VolumeState { usage, is_low, growth_bytes_per_second, is_bounded });

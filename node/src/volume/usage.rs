@@ -30,19 +30,19 @@ impl Usage {
         Ok(Self::new(Space::of(data_dir)?, database.footprint()?, snapshot_bytes))
     }
 
-    /// The reserve has room for the next snapshot and the largest compaction. Logs and running compactions use the
-    /// reserve, so they do not change the room that is left for transactions.
+    /// The reserve covers the next snapshot and the largest compaction. Logs and running compactions use the
+    /// reserve, so they do not change the headroom.
     fn new(space: Space, footprint: Footprint, snapshot_bytes: u64) -> Self {
         let voting = voting_bytes(space).saturating_sub(footprint.log_bytes).max(voting_bytes(space) / 2);
         Self { space, reserve_bytes: voting + snapshot_bytes + footprint.compaction_bytes }
     }
 
-    /// The space that transactions may still use.
-    pub fn room_bytes(self) -> u64 {
+    /// The free space above the reserve, which transactions may still use.
+    pub fn headroom_bytes(self) -> u64 {
         self.space.free_bytes.saturating_sub(self.reserve_bytes)
     }
 
-    /// The space that must be freed for `margin_bytes` of room.
+    /// The space that must be freed for `margin_bytes` of headroom.
     pub fn shortfall_bytes(self, margin_bytes: u64) -> u64 {
         if self.space.total_bytes == 0 {
             return 0;
@@ -50,7 +50,7 @@ impl Usage {
         (self.reserve_bytes + margin_bytes).saturating_sub(self.space.free_bytes)
     }
 
-    /// True if the node must reject submissions. A node that already rejects them needs some room before it resumes.
+    /// True if the node must reject submissions. A node that already rejects them needs some headroom before it resumes.
     pub(super) fn is_low(self, was_low: bool) -> bool {
         self.shortfall_bytes(if was_low { voting_bytes(self.space) / 8 } else { 0 }) > 0
     }
@@ -119,10 +119,10 @@ mod tests {
     }
 
     #[test]
-    fn logs_and_running_compactions_do_not_change_the_room() {
+    fn logs_and_running_compactions_do_not_change_the_headroom() {
         let quiet = usage(4 << 30, 0, 1 << 30);
-        assert_eq!(usage((4 << 30) - (200 << 20), 200 << 20, 1 << 30).room_bytes(), quiet.room_bytes());
-        assert_eq!(usage(3 << 30, 0, 0).room_bytes(), quiet.room_bytes());
+        assert_eq!(usage((4 << 30) - (200 << 20), 200 << 20, 1 << 30).headroom_bytes(), quiet.headroom_bytes());
+        assert_eq!(usage(3 << 30, 0, 0).headroom_bytes(), quiet.headroom_bytes());
     }
 
     #[test]

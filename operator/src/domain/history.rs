@@ -13,7 +13,7 @@ use crate::{
 
 /// Reason of a node whose `retention` is not applied yet, because it would delete the last copy of a block.
 pub const RETENTION_HELD: &str = "RetentionHeld";
-/// Reason of a node that needs a resync, which would give up history.
+/// Reason of a node that needs a resync, which would discard history.
 pub const RESYNC_REFUSED: &str = "ResyncRefused";
 /// Reason of an archive that lacks the first blocks.
 pub const ARCHIVE_INCOMPLETE: &str = "ArchiveIncomplete";

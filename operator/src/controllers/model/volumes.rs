@@ -342,7 +342,7 @@ impl Lifecycle {
             }
             Action::Restore(object) => {
                 state.restores_left = state.restores_left.checked_sub(1)?;
-                // A replacement that was itself given up is not started again, so the quorum must not depend on it.
+                // A replacement that was itself abandoned is not started again, so the quorum must not depend on it.
                 let in_use = [Some(state.status.0.unwrap_or(0)), state.status.1].contains(&Some(state.voting));
                 state.is_halted = in_use && state.nodes[state.voting].role != Some(Role::Retired);
                 (state.status, state.budget) = ((None, None), None);

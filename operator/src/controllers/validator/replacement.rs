@@ -243,7 +243,7 @@ pub fn is_key_registered(observed: &Observed) -> bool {
 }
 
 /// Why the validator must not rotate to the target node's key: the chain has already rotated away from it. The host of
-/// that key was given up, and another copy of the key may still be running there.
+/// that key was abandoned, and another copy of the key may still be running there.
 pub fn retired(validator: &Validator, observed: &Observed) -> Option<Reason> {
     let node = target_node(validator);
     let chain = &observed.view.as_ref()?.as_ref().ok()?.validator;

@@ -37,7 +37,7 @@ enum Mode {
     Archive,
     /// Validators have default settings. They reject transfers, and recover after expansion and after pruning.
     Default,
-    /// Another file fills one volume. Its validator exits with `VolumeFull`, and returns once there is room.
+    /// Another file fills one volume. Its validator exits with `VolumeFull`, and returns once it is removed.
     Foreign,
 }
 
@@ -141,7 +141,7 @@ impl FullArgs {
     }
 
     fn fill_and_recover(&self, network: &mut SmallNetwork<'_>, verdicts: &mut Verdicts) -> Result<(), FaultError> {
-        // This validator always has room, so it must reject transfers for the sake of the others.
+        // This validator always has free space, so it must reject transfers for the sake of the others.
         let roomy = VALIDATORS - 1;
         network.volumes[roomy].grow(2 * self.bytes())?;
         network.start()?;
@@ -180,11 +180,11 @@ fn fill_with_transfers(network: &mut SmallNetwork<'_>, verdicts: &mut Verdicts) 
 }
 
 fn recovers(network: &mut SmallNetwork<'_>, verdicts: &mut Verdicts, cause: &str) -> Result<(), FaultError> {
-    let has_room = |network: &mut SmallNetwork<'_>| {
+    let has_space = |network: &mut SmallNetwork<'_>| {
         network.nodes.iter().all(|node| node.metric("bizra_volume_low").is_some_and(|is_low| is_low < 1.0))
     };
-    network.wait("room on every volume", has_room)?;
-    // The validators tell each other within a second or two.
+    network.wait("free space on every volume", has_space)?;
+    // The validators report to each other within a second or two.
     network.wait_blocks(3)?;
     let round = network.load()?;
     let text = format!("{} of {} transfers applied after {cause}", round.applied, round.offered);
