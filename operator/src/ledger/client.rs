@@ -157,7 +157,11 @@ async fn query_owner(channel: Channel, query: OwnerQuery<'_>, height: u64) -> Re
     let policy = read_policy(chain.policy.as_ref()).ok_or_else(|| Status::unimplemented("unknown admission mode"))?;
     let set = ledger.get_validator_set(GetValidatorSetRequest { epoch: None }).await?.into_inner();
     let before = match set.epoch.checked_sub(1) {
-        Some(epoch) => ledger.get_validator_set(GetValidatorSetRequest { epoch: Some(epoch) }).await?.into_inner(),
+        Some(epoch) => match ledger.get_validator_set(GetValidatorSetRequest { epoch: Some(epoch) }).await {
+            // A restart of the chain skips epochs.
+            Err(status) if status.code() == Code::NotFound => v1::GetValidatorSetResponse::default(),
+            found => found?.into_inner(),
+        },
         None => v1::GetValidatorSetResponse::default(),
     };
     let receipt = match query.transaction {
