@@ -55,7 +55,7 @@ suite_all() {
     step upgrade make upgrade
     step flood make flood
     for mode in fit archive default foreign; do
-        step "full-$mode" tests/faults/full.sh "$bin" --mode "$mode" --size 320 --times 4 --rate 2000
+        step "full-$mode" tests/faults/full.sh "$bin" --mode "$mode" --size 512 --times 3 --rate 3000
     done
 
     step api-server tests/with.sh cluster edge -- $cargo_test --test api_server --test campaign --test mutate -- \
