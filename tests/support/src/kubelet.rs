@@ -225,7 +225,7 @@ impl Kubelet {
                 self.resets.lock().unwrap().push((name.clone(), reset.args.clone().unwrap()));
                 status["initContainerStatuses"].as_array_mut().unwrap().push(container("reset", &done(), true));
             }
-            return patch(pods, &name, status).await;
+            return patch(pods, pod, status).await;
         }
         let fault = self.faults.lock().unwrap().get(&name).copied();
         if phase != "Pending" {
@@ -233,11 +233,11 @@ impl Kubelet {
                 None => return Ok(()),
                 Some(Fault::Corrupt) => {
                     servers.remove(&pod.uid().unwrap());
-                    return patch(pods, &name, crashed(13, CORRUPT)).await;
+                    return patch(pods, pod, crashed(13, CORRUPT)).await;
                 }
                 Some(Fault::Keyless) => {
                     servers.remove(&pod.uid().unwrap());
-                    return patch(pods, &name, crashed(14, KEYLESS)).await;
+                    return patch(pods, pod, crashed(14, KEYLESS)).await;
                 }
                 Some(Fault::Stuck) => return self.mark_unready(pods, pod).await,
             }
@@ -245,7 +245,7 @@ impl Kubelet {
         let image = pod.spec.as_ref().unwrap().containers[0].image.clone().unwrap();
         if image.ends_with(":broken") {
             let waiting = json!({"waiting": {"reason": "ErrImagePull", "message": "no such image"}});
-            return patch(pods, &name, status("Pending", "", &done(), Some((&waiting, None)))).await;
+            return patch(pods, pod, status("Pending", "", &done(), Some((&waiting, None)))).await;
         }
         let network = &pod.labels()["bizra.io/network"];
         let genesis = seen.maps.get(&format!("{network}-genesis")).and_then(|data| data.get("genesis.json"));
@@ -264,7 +264,7 @@ impl Kubelet {
         let corrupt = (fault == Some(Fault::Corrupt)).then(|| (13, CORRUPT.to_owned()));
         let failure = self.failures.lock().unwrap().get(&name).cloned();
         if let Some((code, message)) = failure.or(corrupt) {
-            return patch(pods, &name, crashed(code, &message)).await;
+            return patch(pods, pod, crashed(code, &message)).await;
         }
         let address = next_address();
         let GenesisFile { genesis, policy } = GenesisFile::parse(genesis.as_bytes()).unwrap();
@@ -289,7 +289,7 @@ impl Kubelet {
         self.started.lock().unwrap().insert(uid.clone(), started.clone());
         servers.insert(uid, serve(router, &started));
         let running = json!({"running": {}});
-        patch(pods, &name, status("Running", "", &done(), Some((&running, Some(address))))).await
+        patch(pods, pod, status("Running", "", &done(), Some((&running, Some(address))))).await
     }
 
     /// Serves the new certificates when they change, as real nodes do without a restart.
@@ -369,7 +369,7 @@ impl Kubelet {
             "message": "0/3 nodes are available: 3 node(s) had volume node affinity conflict. preemption: not helpful.",
             "lastTransitionTime": k8s_openapi::jiff::Timestamp::now().to_string(),
         });
-        patch(pods, &pod.name_any(), json!({"conditions": [scheduled]})).await
+        patch(pods, pod, json!({"conditions": [scheduled]})).await
     }
 
     /// Marks the pod of a stalled node as not ready, as its readiness probe would.
@@ -380,7 +380,7 @@ impl Kubelet {
         }
         let now = k8s_openapi::jiff::Timestamp::now().to_string();
         let unready = json!({"conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": now}]});
-        patch(pods, &pod.name_any(), unready).await
+        patch(pods, pod, unready).await
     }
 
     /// Returns the key report that the init container `key` writes to its termination log.
@@ -478,14 +478,15 @@ fn status(phase: &str, report: &str, genesis: &Value, node: Option<(&Value, Opti
     status
 }
 
-async fn patch(pods: &Api<Pod>, name: &str, mut status: Value) -> Result<(), kube::Error> {
+async fn patch(pods: &Api<Pod>, pod: &Pod, mut status: Value) -> Result<(), kube::Error> {
     if status.as_object_mut().unwrap().remove("genesisDone").is_some() {
-        let live = pods.get(name).await?;
-        let mut init = serde_json::to_value(live.status.unwrap().init_container_statuses).unwrap();
+        let mut init = serde_json::to_value(&pod.status.as_ref().unwrap().init_container_statuses).unwrap();
         init[1]["state"] = done();
         status["initContainerStatuses"] = init;
     }
-    pods.patch_status(name, &PatchParams::default(), &Patch::Merge(json!({"status": status}))).await.map(drop)
+    // As with a real kubelet, the UID keeps this status off a successor that has the same name.
+    let patch = Patch::Merge(json!({"metadata": {"uid": pod.uid()}, "status": status}));
+    pods.patch_status(&pod.name_any(), &PatchParams::default(), &patch).await.map(drop)
 }
 
 /// A simulated node whose height grows with time. It is in sync unless a fault is injected.
