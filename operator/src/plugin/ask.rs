@@ -37,8 +37,9 @@ use crate::{
 /// Interval between the two samples of a node. It is long enough for the node to count one second of a stalled chain.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(1_200);
 
-/// Timeout of a metrics request to a node.
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(800);
+/// Timeout of a metrics request to a node. It includes setting up the port forward, which takes several round trips to
+/// an API server that may be distant or busy.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why the status cannot be shown.
 #[derive(Debug, thiserror::Error)]
