@@ -39,6 +39,7 @@ mod hexadecimal;
 pub mod history;
 pub mod identity;
 pub mod light;
+mod memo;
 pub mod mempool;
 mod metrics;
 pub mod monitoring;

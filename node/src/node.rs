@@ -9,14 +9,12 @@ use bizra_driver::{Fence, Versions};
 use bizra_proto::exit::{ExitReason, Termination};
 use bizra_proto::port::on_this_host;
 use bizra_proto::v1::NodeStatus;
-use bizra_proto::v1::history_client::HistoryClient;
 use bizra_simplex::types::Height;
 use bizra_simplex::{Block, Protocol, Version};
 use bizra_transaction::ChainId;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
-use tonic::transport::Channel;
 
 use crate::api::admin::{AdminEndpoint, on_demand_fields};
 use crate::api::{Gateway, GatewayError, GatewayMetrics, history_client, ledger_endpoint, serve_grpc, serve_http};
@@ -81,7 +79,7 @@ impl Node {
         configuration_file: &Path,
         versions: Versions,
     ) -> Result<Self, Termination> {
-        let history = configuration.history.as_deref().map(read_model).transpose()?;
+        let history = configuration.history.as_deref().and_then(history_client);
         let genesis = Arc::new(LoadedGenesis::load(&configuration.genesis_file)?);
         let signer = SignerFolder::open(&configuration.data_dir, &configuration.volume_id)?;
         signer.pin_genesis(genesis.hash)?;
@@ -401,13 +399,6 @@ fn refuse_unsigned_in_public(chain: &ChainId, listen: &ListenConfiguration) -> R
     let message =
         format!("chain {chain} does not check signatures, so its nodes may listen only on loopback addresses");
     Err(Termination { reason: ExitReason::InvalidConfiguration, message })
-}
-
-fn read_model(address: &str) -> Result<HistoryClient<Channel>, Termination> {
-    history_client(address).map_err(|error| Termination {
-        reason: ExitReason::InvalidConfiguration,
-        message: format!("{address:?} is not a valid read model address such as http://projection:7200: {error}"),
-    })
 }
 
 fn metrics_error(error: &prometheus::Error) -> Termination {

@@ -12,6 +12,7 @@ use bizra_proto::v1::submissions_server::SubmissionsServer;
 use bizra_simplex::Checkpoint;
 use bizra_transaction::{Address, TraceId, TransactionId};
 use tokio::sync::watch;
+use tonic::metadata::MetadataMap;
 use tonic::server::NamedService as _;
 use tonic::service::Routes;
 use tonic::transport::Server;
@@ -21,7 +22,7 @@ use super::grpc_events::EventsService;
 use super::grpc_submissions::{Answers, SubmissionsService, answers, one_by_one, open};
 use super::light::{LINKS_MAX, Wanted};
 use super::metrics::Call;
-use super::queries::{FinalizedBlock, QueryError};
+use super::queries::{FinalizedBlock, MinHeight, QueryError};
 use super::trace::TRACEPARENT;
 use super::{Gateway, GatewayError, SHUTDOWN_GRACE, fairness};
 use crate::connections::ClientListener;
@@ -128,14 +129,32 @@ pub struct LedgerService {
     gateway: Gateway,
 }
 
-impl LedgerService {
-    /// Waits until the node has reached the request's minimum height.
-    async fn reach<T>(&self, request: &Request<T>) -> Result<(), Status> {
-        let Some(text) = request.metadata().get(MIN_HEIGHT) else { return Ok(()) };
+impl Gateway {
+    /// Waits until the node has reached the minimum height in a request's metadata.
+    pub(super) async fn reach_requested(&self, metadata: &MetadataMap) -> Result<(), Status> {
+        let Some(text) = metadata.get(MIN_HEIGHT) else { return Ok(()) };
         let minimum = text.to_str().ok().and_then(|text| text.parse().ok());
         let minimum =
             minimum.ok_or_else(|| Status::invalid_argument(format!("{MIN_HEIGHT} must be a block height")))?;
-        Ok(self.gateway.reach(minimum).await?)
+        Ok(self.reach(MinHeight::new(minimum)).await?)
+    }
+}
+
+impl LedgerService {
+    /// Answers a query once the node has reached the request's minimum height.
+    async fn query<T, R>(
+        &self,
+        method: &'static str,
+        request: Request<T>,
+        answer: impl AsyncFnOnce(T) -> Result<R, Status>,
+    ) -> Result<Response<R>, Status> {
+        let call = self.call(method);
+        let (metadata, _, request) = request.into_parts();
+        let result = match self.gateway.reach_requested(&metadata).await {
+            Ok(()) => answer(request).await,
+            Err(status) => Err(status),
+        };
+        call.answer(result)
     }
 
     fn call(&self, method: &'static str) -> Call<'_> {
@@ -178,127 +197,118 @@ impl Ledger for LedgerService {
         &self,
         request: Request<v1::GetTransactionRequest>,
     ) -> Result<Response<v1::GetTransactionResponse>, Status> {
-        let call = self.call("GetTransaction");
-        let result = async {
-            self.reach(&request).await?;
-            let request = request.into_inner();
+        self.query("GetTransaction", request, async |request| {
             let id = TransactionId(fixed(&request.transaction_id, "a transaction id")?);
             let wait = Duration::from_millis(request.wait_milliseconds.into());
             let found = self.gateway.transaction(id, wait).await?;
             let transaction = found.encoded.map(Vec::from).unwrap_or_default();
             Ok(v1::GetTransactionResponse { receipt: Some(found.receipt.into()), transaction })
-        };
-        call.answer(result.await)
+        })
+        .await
     }
 
     async fn get_account(
         &self,
         request: Request<v1::GetAccountRequest>,
     ) -> Result<Response<v1::GetAccountResponse>, Status> {
-        let call = self.call("GetAccount");
-        let result = async {
-            self.reach(&request).await?;
-            let request = request.into_inner();
+        self.query("GetAccount", request, async |request| {
             let address = Address(fixed(&request.address, "an address")?);
             let wanted = wanted(request.height);
             let (account, height) = self.gateway.account(address, wanted).await?;
             let next_nonce = if wanted.is_none() { self.gateway.next_nonce(&address, &account) } else { 0 };
             Ok(v1::GetAccountResponse { balance: account.balance, nonce: account.nonce, height, next_nonce })
-        };
-        call.answer(result.await)
+        })
+        .await
     }
 
     async fn get_block(&self, request: Request<v1::GetBlockRequest>) -> Result<Response<v1::GetBlockResponse>, Status> {
-        let call = self.call("GetBlock");
-        let block = async {
-            self.reach(&request).await?;
-            Ok(self.gateway.block(request.into_inner().height).await?)
-        };
-        let result = block.await.map(|FinalizedBlock { block, transactions }| v1::GetBlockResponse {
-            height: block.header.height.0,
-            hash: block.hash.0.to_vec(),
-            parent_hash: block.header.parent.0.to_vec(),
-            time_milliseconds: block.header.time_milliseconds,
-            batches: block.header.batches.iter().map(|batch| batch.0.to_vec()).collect(),
-            transactions,
-            view: block.view,
-            epoch: block.header.epoch.0,
-            checkpoint: Some(checkpoint_message(block.header.checkpoint)),
-            next_validators: block.header.boundary.map(|next| next.validators.0.to_vec()).unwrap_or_default(),
-            proposer: block.header.proposer.0.into(),
-            proposed_view: block.header.view.0,
-        });
-        call.answer(result)
+        self.query("GetBlock", request, async |request| {
+            let FinalizedBlock { block, transactions } = self.gateway.block(request.height).await?;
+            Ok(v1::GetBlockResponse {
+                height: block.header.height.0,
+                hash: block.hash.0.to_vec(),
+                parent_hash: block.header.parent.0.to_vec(),
+                time_milliseconds: block.header.time_milliseconds,
+                batches: block.header.batches.iter().map(|batch| batch.0.to_vec()).collect(),
+                transactions,
+                view: block.view,
+                epoch: block.header.epoch.0,
+                checkpoint: Some(checkpoint_message(block.header.checkpoint)),
+                next_validators: block.header.boundary.map(|next| next.validators.0.to_vec()).unwrap_or_default(),
+                proposer: block.header.proposer.0.into(),
+                proposed_view: block.header.view.0,
+            })
+        })
+        .await
     }
 
-    async fn get_chain(&self, _: Request<v1::GetChainRequest>) -> Result<Response<v1::GetChainResponse>, Status> {
-        let call = self.call("GetChain");
-        let chain = self.gateway.chain().await.map_err(Status::from);
-        let result = chain.map(|chain| v1::GetChainResponse {
-            chain_id: chain.id,
-            genesis_hash: chain.genesis_hash.to_string(),
-            finalized_height: chain.height.0,
-            finalized_hash: chain.hash.0.to_vec(),
-            transactions: chain.transactions,
-            oldest_height: chain.oldest,
-            parameters: Some(parameters_message(chain.parameters)),
-            policy: Some(chain.policy.into()),
-        });
-        call.answer(result)
+    async fn get_chain(&self, request: Request<v1::GetChainRequest>) -> Result<Response<v1::GetChainResponse>, Status> {
+        self.query("GetChain", request, async |_| {
+            let chain = self.gateway.chain().await?;
+            Ok(v1::GetChainResponse {
+                chain_id: chain.id,
+                genesis_hash: chain.genesis_hash.to_string(),
+                finalized_height: chain.height.0,
+                finalized_hash: chain.hash.0.to_vec(),
+                transactions: chain.transactions,
+                oldest_height: chain.oldest,
+                parameters: Some(parameters_message(chain.parameters)),
+                policy: Some(chain.policy.into()),
+            })
+        })
+        .await
     }
 
     async fn get_proof(&self, request: Request<v1::GetProofRequest>) -> Result<Response<v1::GetProofResponse>, Status> {
-        let call = self.call("GetProof");
-        let result = async {
-            let id = TransactionId(fixed(&request.into_inner().transaction_id, "a transaction id")?);
+        self.query("GetProof", request, async |request| {
+            let id = TransactionId(fixed(&request.transaction_id, "a transaction id")?);
             Ok(self.gateway.proof(id).await?.into())
-        };
-        call.answer(result.await)
+        })
+        .await
     }
 
     async fn get_epoch_links(
         &self,
         request: Request<v1::GetEpochLinksRequest>,
     ) -> Result<Response<v1::GetEpochLinksResponse>, Status> {
-        let call = self.call("GetEpochLinks");
-        let v1::GetEpochLinksRequest { from, limit } = request.into_inner();
-        let limit = if limit == 0 { LINKS_MAX } else { limit as usize };
-        let links = self.gateway.links(from, limit).await.map_err(Status::from);
-        let links = links.map(|links| v1::GetEpochLinksResponse { links: links.into_iter().map(Vec::from).collect() });
-        call.answer(links)
+        self.query("GetEpochLinks", request, async |v1::GetEpochLinksRequest { from, limit }| {
+            let limit = if limit == 0 { LINKS_MAX } else { limit as usize };
+            let links = self.gateway.links(from, limit).await?;
+            Ok(v1::GetEpochLinksResponse { links: links.into_iter().map(Vec::from).collect() })
+        })
+        .await
     }
 
     async fn get_headers(
         &self,
         request: Request<v1::GetHeadersRequest>,
     ) -> Result<Response<v1::GetHeadersResponse>, Status> {
-        let call = self.call("GetHeaders");
-        let wanted = match request.into_inner().wanted {
-            None => Wanted::Latest,
-            Some(v1::get_headers_request::Wanted::Height(height)) => Wanted::Height(height),
-            Some(v1::get_headers_request::Wanted::Checkpoint(height)) => Wanted::Naming(height),
-        };
-        let headers = self.gateway.headers(wanted).await.map_err(Status::from);
-        call.answer(headers.map(|headers| v1::GetHeadersResponse { headers: headers.encode().into() }))
+        self.query("GetHeaders", request, async |request| {
+            let wanted = match request.wanted {
+                None => Wanted::Latest,
+                Some(v1::get_headers_request::Wanted::Height(height)) => Wanted::Height(height),
+                Some(v1::get_headers_request::Wanted::Checkpoint(height)) => Wanted::Naming(height),
+            };
+            Ok(v1::GetHeadersResponse { headers: self.gateway.headers(wanted).await?.encode().into() })
+        })
+        .await
     }
 
     async fn get_checkpoint(
         &self,
         request: Request<v1::GetCheckpointRequest>,
     ) -> Result<Response<v1::GetCheckpointResponse>, Status> {
-        let call = self.call("GetCheckpoint");
-        let checkpoint = self.gateway.checkpoint(request.into_inner().height).await.map_err(Status::from);
-        call.answer(checkpoint.map(checkpoint_message))
+        self.query("GetCheckpoint", request, async |request| {
+            Ok(checkpoint_message(self.gateway.checkpoint(request.height).await?))
+        })
+        .await
     }
 
     async fn get_validator(
         &self,
         request: Request<v1::GetValidatorRequest>,
     ) -> Result<Response<v1::GetValidatorResponse>, Status> {
-        let call = self.call("GetValidator");
-        let result = async {
-            self.reach(&request).await?;
-            let request = request.into_inner();
+        self.query("GetValidator", request, async |request| {
             let owner = Address(fixed(&request.owner, "an address")?);
             let (OwnerState { validator, stake, turns, standing, ballots }, height) =
                 self.gateway.validator(owner, wanted(request.height)).await?;
@@ -332,24 +342,25 @@ impl Ledger for LedgerService {
                     ..stakes
                 },
             })
-        };
-        call.answer(result.await)
+        })
+        .await
     }
 
     async fn get_validator_set(
         &self,
         request: Request<v1::GetValidatorSetRequest>,
     ) -> Result<Response<v1::GetValidatorSetResponse>, Status> {
-        let call = self.call("GetValidatorSet");
-        let set = self.gateway.validator_set(request.into_inner().epoch).await.map_err(Status::from);
-        let result = set.map(|set| v1::GetValidatorSetResponse {
-            epoch: set.epoch,
-            cutoff: set.cutoff,
-            protocol_version: set.version,
-            hash: set.hash().0.to_vec(),
-            members: set.members.into_iter().map(v1::ValidatorSetMember::from).collect(),
-        });
-        call.answer(result)
+        self.query("GetValidatorSet", request, async |request| {
+            let set = self.gateway.validator_set(request.epoch).await?;
+            Ok(v1::GetValidatorSetResponse {
+                epoch: set.epoch,
+                cutoff: set.cutoff,
+                protocol_version: set.version,
+                hash: set.hash().0.to_vec(),
+                members: set.members.into_iter().map(v1::ValidatorSetMember::from).collect(),
+            })
+        })
+        .await
     }
 }
 
@@ -372,7 +383,9 @@ impl From<QueryError> for Status {
             QueryError::Busy => Self::resource_exhausted(message),
             QueryError::Storage(_) => Self::internal(message),
             // Not `Unavailable`: proxies would eject the node because of a client's request.
-            QueryError::Behind { .. } | QueryError::HistoryAway => Self::failed_precondition(message),
+            QueryError::Behind { .. } | QueryError::HistoryBehind { .. } | QueryError::HistoryAway => {
+                Self::failed_precondition(message)
+            }
             QueryError::NoHistory => Self::unimplemented(message),
             QueryError::Stopping => Self::unavailable(message),
         }

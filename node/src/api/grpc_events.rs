@@ -17,6 +17,9 @@ use crate::event_store::{Event, EventError, EventFilter, Position, Subscription,
 /// Metadata key with which a subscriber opts in to heartbeats. Older subscribers would mistake them for events.
 const HEARTBEAT: &str = "bizra-heartbeat";
 
+/// Response metadata with the position at which a subscription begins, if the request has none.
+const FROM: &str = "bizra-from";
+
 pub(super) struct EventsService {
     pub(super) gateway: Gateway,
 }
@@ -32,14 +35,19 @@ impl Events for EventsService {
     ) -> Result<Response<Self::SubscribeStream>, Status> {
         let beats = request.metadata().contains_key(HEARTBEAT);
         let call = self.gateway.metrics.call("Subscribe");
-        let subscription = call.answer(self.subscription(request.into_inner()).await)?.into_inner();
+        let (subscription, from) = call.answer(self.subscription(request).await)?.into_inner();
         let heartbeat = move || beats.then(|| vec![v1::Event::default()]);
-        Ok(Response::new(Box::pin(messages(subscription, self.gateway.metrics.open_subscription(), heartbeat))))
+        let events = messages(subscription, self.gateway.metrics.open_subscription(), heartbeat);
+        let mut response = Response::<Self::SubscribeStream>::new(Box::pin(events));
+        if let Some(from) = from.and_then(|from| from.to_string().parse().ok()) {
+            response.metadata_mut().insert(FROM, from);
+        }
+        Ok(response)
     }
 
     async fn blocks(&self, request: Request<v1::BlocksRequest>) -> Result<Response<Self::BlocksStream>, Status> {
         let call = self.gateway.metrics.call("Blocks");
-        let subscription = call.answer(self.whole_blocks(request.into_inner()).await)?.into_inner();
+        let subscription = call.answer(self.whole_blocks(request).await)?.into_inner();
         let blocks = self.gateway.blocks.clone();
         let heartbeat = move || {
             let height = blocks.finalized().0;
@@ -74,17 +82,28 @@ fn messages<T: Send + 'static>(
 }
 
 impl EventsService {
-    async fn subscription(&self, request: v1::SubscribeRequest) -> Result<Subscription<Vec<v1::Event>>, Status> {
-        let v1::SubscribeRequest { from, after, types, history_only } = request;
+    /// Returns the subscription and, if the request has no position, the position of its first event.
+    async fn subscription(
+        &self,
+        request: Request<v1::SubscribeRequest>,
+    ) -> Result<(Subscription<Vec<v1::Event>>, Option<Position>), Status> {
+        self.gateway.reach_requested(request.metadata()).await?;
+        let v1::SubscribeRequest { from, after, types, history_only } = request.into_inner();
         let filter = EventFilter::from_names(types.iter().map(String::as_str)).map_err(Status::invalid_argument)?;
         let from = from.map(|v1::EventPosition { height, index }| Position { height, index });
-        let request = SubscriptionRequest { from, after, filter, follow: !history_only };
+        let next = if from.is_none() { Some(self.gateway.events.end().await?.0) } else { None };
+        let request =
+            SubscriptionRequest { from: from.or(next), after: after && from.is_some(), filter, follow: !history_only };
         let form = |events: Vec<Event>| events.into_iter().map(v1::Event::from).collect();
-        Ok(self.gateway.events.subscribe(request, form).await?)
+        Ok((self.gateway.events.subscribe(request, form).await?, next))
     }
 
-    async fn whole_blocks(&self, request: v1::BlocksRequest) -> Result<Subscription<Vec<v1::BlockPart>>, Status> {
-        let v1::BlocksRequest { from_height, parent_hash, history_only } = request;
+    async fn whole_blocks(
+        &self,
+        request: Request<v1::BlocksRequest>,
+    ) -> Result<Subscription<Vec<v1::BlockPart>>, Status> {
+        self.gateway.reach_requested(request.metadata()).await?;
+        let v1::BlocksRequest { from_height, parent_hash, history_only } = request.into_inner();
         let parent = (!parent_hash.is_empty()).then(|| fixed(&parent_hash, "a block's digest").map(Digest));
         Ok(self.gateway.events.whole_blocks(from_height, parent.transpose()?, !history_only).await?)
     }

@@ -3,48 +3,66 @@
 
 use std::time::Duration;
 
-use axum::Json;
 use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{Path, Query, State};
+use axum::{Extension, Json};
 use bizra_proto::v1;
 use bizra_proto::v1::history_client::HistoryClient;
 use bizra_transaction::Address;
 use serde::{Deserialize, Serialize};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use utoipa::{IntoParams, ToSchema};
 
 use super::http::path_bytes;
 use super::problem::Problem;
-use super::queries::QueryError;
+use super::queries::{MinHeight, QueryError};
 use super::{Gateway, fairness};
 use crate::event_store::Position;
+use crate::light::endpoint;
 
 /// Timeout for the read model, so that a client never waits longer than this for the node's response.
 const READ_MODEL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Returns a client for the read model at `address`. It connects on first use.
-pub fn history_client(address: &str) -> Result<HistoryClient<Channel>, tonic::transport::Error> {
+/// Interval between requests to a read model that has not reached the minimum height.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Returns a client for the read model at `address`. It connects on first use. If the address is unusable, the node runs
+/// without account history.
+pub fn history_client(address: &str) -> Option<HistoryClient<Channel>> {
     let endpoint =
-        Endpoint::from_shared(address.to_owned())?.connect_timeout(READ_MODEL_TIMEOUT).timeout(READ_MODEL_TIMEOUT);
-    Ok(HistoryClient::new(endpoint.connect_lazy()))
+        endpoint(address).inspect_err(|error| tracing::error!("account history is disabled: {error}")).ok()?;
+    Some(HistoryClient::new(endpoint.connect_timeout(READ_MODEL_TIMEOUT).timeout(READ_MODEL_TIMEOUT).connect_lazy()))
 }
 
 impl Gateway {
-    /// Returns an account's transactions before a position, newest first.
+    /// Returns an account's transactions before a position, newest first. The read model lags behind the node, so it
+    /// must reach the `minimum` height too.
     pub(super) async fn history(
         &self,
         account: &Address,
         before: Option<Position>,
         limit: u32,
+        minimum: Option<MinHeight>,
     ) -> Result<v1::ListTransactionsResponse, QueryError> {
         let mut client = self.history.clone().ok_or(QueryError::NoHistory)?;
-        let _turn = self.history_turns.take(fairness::client()).await?;
         let before = before.map(|Position { height, index }| v1::TransactionPlace { height, index });
         let request = v1::ListTransactionsRequest { account: account.0.to_vec(), before, limit };
-        client.list_transactions(request).await.map(tonic::Response::into_inner).map_err(|status| {
-            tracing::warn!(%status, "the account history read model is not responding");
-            QueryError::HistoryAway
-        })
+        loop {
+            let turn = self.history_turns.take(fairness::client()).await?;
+            let page = client.list_transactions(request.clone()).await.map_err(|status| {
+                tracing::warn!(%status, "the account history read model is not responding");
+                QueryError::HistoryAway
+            })?;
+            drop(turn);
+            let page = page.into_inner();
+            match minimum.filter(|minimum| page.height < minimum.height) {
+                None => return Ok(page),
+                Some(minimum) if tokio::time::Instant::now() >= minimum.deadline => {
+                    return Err(QueryError::HistoryBehind { written: page.height, minimum: minimum.height });
+                }
+                Some(_) => tokio::time::sleep(POLL_INTERVAL).await,
+            }
+        }
     }
 }
 
@@ -60,8 +78,9 @@ pub(super) fn place(text: Option<&str>) -> Result<Option<Position>, Problem> {
 #[serde(deny_unknown_fields)]
 pub(super) struct HistoryQuery {
     /// Return only transactions before this position, `HEIGHT:INDEX`.
+    #[param(pattern = "^[0-9]{1,19}:[0-9]{1,9}$")]
     before: Option<String>,
-    /// Maximum number of transactions to return, at most 100. Defaults to 25.
+    /// Maximum number of transactions to return, 25 if unset or 0. Values above 100 count as 100.
     #[serde(default)]
     limit: u32,
 }
@@ -104,6 +123,9 @@ pub(super) struct AccountTransactionBody {
     /// Reason for the failure. Omitted if the transaction was applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     failure: Option<String>,
+    /// The memo of a transfer, in hex. Omitted if it is empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    memo: Option<String>,
 }
 
 impl From<v1::AccountTransaction> for AccountTransactionBody {
@@ -121,6 +143,7 @@ impl From<v1::AccountTransaction> for AccountTransactionBody {
             amount: transaction.amount.map(|amount| amount.to_string()),
             fee: transaction.fee.to_string(),
             failure: filled(transaction.failure),
+            memo: filled(hex::encode(transaction.memo)),
         }
     }
 }
@@ -135,17 +158,19 @@ pub(super) fn next(page: &v1::ListTransactionsResponse) -> Option<String> {
 #[utoipa::path(
     get,
     path = "/v1/accounts/{address}/transactions",
-    params(("address" = String, Path, description = "64 hex digits"), HistoryQuery),
+    params(("address" = String, Path, description = "64 hex digits", pattern = "^(0x)?[0-9a-fA-F]{64}$"), HistoryQuery),
     responses((status = 200, description = "The transactions, newest first", body = HistoryBody), Problem),
 )]
 pub(super) async fn transactions(
     State(gateway): State<Gateway>,
     address: Result<Path<String>, PathRejection>,
     query: Result<Query<HistoryQuery>, QueryRejection>,
+    minimum: Option<Extension<MinHeight>>,
 ) -> Result<Json<HistoryBody>, Problem> {
     let address = Address(path_bytes(address, "an address")?);
     let Query(query) = query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
-    let page = gateway.history(&address, place(query.before.as_deref())?, query.limit).await?;
+    let minimum = minimum.map(|Extension(minimum)| minimum);
+    let page = gateway.history(&address, place(query.before.as_deref())?, query.limit, minimum).await?;
     let before = next(&page);
     let transactions = page.transactions.into_iter().map(Into::into).collect();
     Ok(Json(HistoryBody { height: page.height, transactions, before }))

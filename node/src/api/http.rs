@@ -1,108 +1,29 @@
-//! The REST handlers. Amounts are decimal strings, bytes are lower-case hex, and errors are problem details.
+//! The REST queries. Amounts are decimal strings, bytes are lower-case hex, and errors are problem details.
 
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::rejection::{BytesRejection, PathRejection, QueryRejection};
+use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{Path, Query, State};
-use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
-use axum::response::{IntoResponse, Response};
 use bizra_ledger::Probation;
 use bizra_proto::parameters::Parameters;
 use bizra_proto::v1;
 use bizra_simplex::Checkpoint;
 use bizra_transaction::{Address, TransactionId};
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::Gateway;
 use super::problem::Problem;
 use super::queries::{FinalizedBlock, QueryError, WAIT_MAX};
-use super::trace::TRACEPARENT;
 use super::{PolicyBody, PowerLimitBody};
 use crate::block_store::BlockView;
 use crate::hexadecimal;
-use crate::state::InclusionProof;
-use crate::state::OwnerState;
+use crate::state::{InclusionProof, OwnerState};
 
-/// Largest request body: the longest transaction in hex, and JSON around it.
-pub(super) const BODY_MAX_BYTES: usize = 4 * 1024;
 /// Maximum blocks in one response.
 const BLOCKS_MAX: u64 = 100;
 const BLOCKS_DEFAULT: u64 = 20;
-
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct SubmitBody {
-    /// The signed transaction, in hex.
-    transaction: String,
-}
-
-#[derive(Serialize, ToSchema)]
-struct Submitted {
-    /// ID of the transaction.
-    id: String,
-}
-
-/// Submit a signed transaction. Retries are safe: the same bytes are applied at most once. With content type
-/// `application/octet-stream`, the body is the raw transaction.
-// The raw form is not declared as a second request body, because client generators produce broken code for that.
-#[utoipa::path(
-    post,
-    path = "/v1/transactions",
-    request_body = SubmitBody,
-    responses((status = 202, description = "Admitted. The same bytes may safely be sent again", body = Submitted), Problem),
-)]
-pub(super) async fn submit(
-    State(gateway): State<Gateway>,
-    headers: HeaderMap,
-    body: Result<Bytes, BytesRejection>,
-) -> Result<Response, Problem> {
-    let result = admit(&gateway, &headers, body).await;
-    let outcome = result.as_ref().map_or_else(Problem::reason, |_| "Admitted");
-    gateway.metrics.count("http", "Submit", outcome);
-    let id = result?;
-    let location = [(header::LOCATION, format!("/v1/transactions/{id}"))];
-    Ok((StatusCode::ACCEPTED, location, Json(Submitted { id: id.to_string() })).into_response())
-}
-
-async fn admit(
-    gateway: &Gateway,
-    headers: &HeaderMap,
-    body: Result<Bytes, BytesRejection>,
-) -> Result<TransactionId, Problem> {
-    let body = body.map_err(|rejection| match rejection.status() {
-        StatusCode::PAYLOAD_TOO_LARGE => {
-            let detail = format!("a request body may have at most {BODY_MAX_BYTES} bytes");
-            Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "TooLarge", detail)
-        }
-        _ => Problem::bad_request(rejection.body_text()),
-    })?;
-    let content_type = headers.get(header::CONTENT_TYPE).map_or(&b""[..], |value| value.as_bytes());
-    let transaction = read_transaction(content_type, body).map_err(Problem::bad_request)?;
-    let trace = gateway.trace_id(headers.get(TRACEPARENT).map(HeaderValue::as_bytes), 1);
-    let admission = gateway.client_pool().submit(vec![transaction], trace).await.pop();
-    match admission.map(|admission| (admission.id, admission.result)) {
-        Some((Some(id), Ok(()))) => Ok(id),
-        Some((_, Err(rejection))) => Err(Problem::from(&rejection)),
-        Some((None, Ok(()))) | None => {
-            Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "Unavailable", "the node returned no result"))
-        }
-    }
-}
-
-/// Extracts the encoded transaction from a request body, which is either raw bytes or JSON with hex. The error
-/// describes the expected format.
-pub fn read_transaction(content_type: &[u8], body: Bytes) -> Result<Bytes, String> {
-    if content_type == b"application/octet-stream" {
-        return Ok(body);
-    }
-    let SubmitBody { transaction } = serde_json::from_slice(&body).map_err(|error| {
-        format!("send {{\"transaction\": \"<hex>\"}}, or the bytes as application/octet-stream: {error}")
-    })?;
-    hex::decode(transaction).map(Bytes::from).map_err(|error| format!("the transaction is not hex: {error}"))
-}
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -130,13 +51,16 @@ pub(super) struct TransactionBody {
     trace_id: String,
     /// The signed transaction, in hex. Null if this node does not store it.
     transaction: Option<String>,
+    /// The memo of a transfer, in hex. Omitted if it is empty, or if this node does not store the transaction.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    memo: Option<String>,
 }
 
 /// Get the receipt of a finalized transaction.
 #[utoipa::path(
     get,
     path = "/v1/transactions/{id}",
-    params(("id" = String, Path, description = "64 hex digits"), TransactionQuery),
+    params(("id" = String, Path, description = "64 hex digits", pattern = "^(0x)?[0-9a-fA-F]{64}$"), TransactionQuery),
     responses((status = 200, description = "The receipt", body = TransactionBody), Problem),
 )]
 pub(super) async fn transaction(
@@ -156,6 +80,7 @@ pub(super) async fn transaction(
         status: receipt.failure.map_or("Applied", |_| "Failed"),
         failure: receipt.failure.map(crate::state::Failure::reason),
         trace_id: receipt.trace.to_string(),
+        memo: found.encoded.as_deref().and_then(crate::memo::of).map(hex::encode),
         transaction: found.encoded.map(hex::encode),
     }))
 }
@@ -194,7 +119,7 @@ fn height(query: Result<Query<HeightQuery>, QueryRejection>) -> Result<Option<u6
 #[utoipa::path(
     get,
     path = "/v1/accounts/{address}",
-    params(("address" = String, Path, description = "64 hex digits"), HeightQuery),
+    params(("address" = String, Path, description = "64 hex digits", pattern = "^(0x)?[0-9a-fA-F]{64}$"), HeightQuery),
     responses((status = 200, description = "The account at the height given in the response", body = AccountBody), Problem),
 )]
 pub(super) async fn account(
@@ -214,7 +139,7 @@ pub(super) async fn account(
 #[utoipa::path(
     get,
     path = "/v1/transactions/{id}/proof",
-    params(("id" = String, Path, description = "64 hex digits")),
+    params(("id" = String, Path, description = "64 hex digits", pattern = "^(0x)?[0-9a-fA-F]{64}$")),
     responses((status = 200, description = "The transaction's inclusion proof", body = InclusionProof), Problem),
 )]
 pub(super) async fn proof(
@@ -276,7 +201,7 @@ pub(super) struct UnbondingBody {
 #[utoipa::path(
     get,
     path = "/v1/validators/{owner}",
-    params(("owner" = String, Path, description = "Address of the owner, 64 hex digits"), HeightQuery),
+    params(("owner" = String, Path, description = "Address of the owner, 64 hex digits", pattern = "^(0x)?[0-9a-fA-F]{64}$"), HeightQuery),
     responses((status = 200, description = "The validator", body = ValidatorBody), Problem),
 )]
 pub(super) async fn validator(
@@ -372,7 +297,7 @@ pub(super) fn number_or_latest(path: Result<Path<String>, PathRejection>, what: 
 #[utoipa::path(
     get,
     path = "/v1/validator-sets/{epoch}",
-    params(("epoch" = String, Path, description = "An epoch, or `latest`")),
+    params(("epoch" = String, Path, description = "An epoch, or `latest`", pattern = "^([0-9]{1,19}|latest)$")),
     responses((status = 200, description = "Members of the epoch, with their power", body = ValidatorSetBody), Problem),
 )]
 pub(super) async fn validator_set(
@@ -410,7 +335,7 @@ impl From<Checkpoint> for CheckpointBody {
 #[utoipa::path(
     get,
     path = "/v1/checkpoints/{height}",
-    params(("height" = String, Path, description = "A height, or `latest`")),
+    params(("height" = String, Path, description = "A height, or `latest`", pattern = "^([0-9]{1,19}|latest)$")),
     responses((status = 200, description = "The state root and the receipts root", body = CheckpointBody), Problem),
 )]
 pub(super) async fn checkpoint(
@@ -427,6 +352,7 @@ pub(super) struct BlocksQuery {
     /// Height of the first block. If unset, the latest blocks are listed.
     from: Option<u64>,
     /// Maximum number of blocks, from 1 to 100. Defaults to 20.
+    #[param(minimum = 1, maximum = 100)]
     limit: Option<u64>,
 }
 
@@ -503,7 +429,7 @@ pub(super) async fn blocks(
 #[utoipa::path(
     get,
     path = "/v1/blocks/{height}",
-    params(("height" = String, Path, description = "A height, or `latest`")),
+    params(("height" = String, Path, description = "A height, or `latest`", pattern = "^([0-9]{1,19}|latest)$")),
     responses((status = 200, description = "The block", body = BlockBody), Problem),
 )]
 pub(super) async fn block(

@@ -1,7 +1,8 @@
 //! Server-sent events: `GET /v1/events?from=HEIGHT:INDEX&types=A,B&follow=false`.
 //!
 //! An event's ID is its position, so a client that reconnects with `Last-Event-ID`, as browsers do automatically,
-//! resumes after that event. An idle stream sends a comment every [`HEARTBEAT_INTERVAL`]. An error after the stream has
+//! resumes after that event. A stream without a start position opens with the ID of the last existing event, so that it
+//! can be resumed before it has delivered any. An idle stream sends a comment every [`HEARTBEAT_INTERVAL`]. An error after the stream has
 //! started is sent as a final event named `error`.
 
 use std::fmt::Write as _;
@@ -9,7 +10,7 @@ use std::fmt::Write as _;
 use axum::body::Body;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use bizra_proto::v1;
 use bytes::Bytes;
@@ -22,8 +23,11 @@ use super::events::{HEARTBEAT_INTERVAL, event_json};
 use super::problem::Problem;
 use crate::event_store::{Event, EventError, EventFilter, Position, Subscription, SubscriptionRequest};
 
-/// How long a client should wait before reconnecting, in milliseconds.
-const RETRY: &str = "retry: 1000\n\n";
+/// How long a client should wait before reconnecting.
+const RETRY_MILLISECONDS: u32 = 1_000;
+
+/// Makes nginx forward each event at once.
+const BUFFERING: (HeaderName, &str) = (HeaderName::from_static("x-accel-buffering"), "no");
 
 const LAST_EVENT_ID: &str = "last-event-id";
 
@@ -32,6 +36,7 @@ const LAST_EVENT_ID: &str = "last-event-id";
 #[serde(deny_unknown_fields)]
 pub(super) struct EventsQuery {
     /// Position of the first event, `HEIGHT:INDEX`. Defaults to the next new event.
+    #[param(pattern = "^[0-9]{1,19}:[0-9]{1,9}$")]
     from: Option<String>,
     /// Comma-separated event types to include.
     types: Option<String>,
@@ -48,7 +53,7 @@ fn follow() -> bool {
 #[utoipa::path(
     get,
     path = "/v1/events",
-    params(EventsQuery, ("last-event-id" = Option<String>, Header, description = "Resume after this event")),
+    params(EventsQuery, ("last-event-id" = Option<String>, Header, description = "Resume after this event", pattern = "^[0-9]{1,19}:[0-9]{1,9}$")),
     responses((status = 200, description = "Events, each with its cursor as id", body = String, content_type = "text/event-stream"), Problem),
 )]
 pub(super) async fn events(
@@ -59,9 +64,11 @@ pub(super) async fn events(
     let result = subscribe(&gateway, &headers, query).await;
     let outcome = result.as_ref().map_or_else(Problem::reason, |_| "Ok");
     gateway.metrics.count("http", "Events", outcome);
-    let subscription = result?;
+    let (subscription, last) = result?;
     let open = gateway.metrics.open_subscription();
-    let beginning = stream::iter([Ok::<_, std::convert::Infallible>(Bytes::from_static(RETRY.as_bytes()))]);
+    let id = last.map(|last| format!("id: {last}\n")).unwrap_or_default();
+    let beginning = Bytes::from(format!("retry: {RETRY_MILLISECONDS}\n{id}\n"));
+    let beginning = stream::iter([Ok::<_, std::convert::Infallible>(beginning)]);
     let parts = stream::unfold(Some((subscription, open)), |state| async {
         let (mut subscription, open) = state?;
         let (text, state) = match tokio::time::timeout(HEARTBEAT_INTERVAL, subscription.next()).await {
@@ -72,15 +79,16 @@ pub(super) async fn events(
         };
         Some((Ok(Bytes::from(text)), state))
     });
-    let headers = [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-store")];
+    let headers = [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-store"), BUFFERING];
     Ok((headers, Body::from_stream(futures::StreamExt::chain(beginning, parts))).into_response())
 }
 
+/// Returns the subscription and, if the client gave no position, the position of the event before it.
 async fn subscribe(
     gateway: &Gateway,
     headers: &HeaderMap,
     query: Result<Query<EventsQuery>, QueryRejection>,
-) -> Result<Subscription<String>, Problem> {
+) -> Result<(Subscription<String>, Option<Position>), Problem> {
     let Query(query) = query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
     let position = |text: &str| text.parse::<Position>().map_err(|error| Problem::bad_request(error.to_string()));
     let (from, after) = match headers.get(LAST_EVENT_ID) {
@@ -89,8 +97,12 @@ async fn subscribe(
     };
     let names = query.types.iter().flat_map(|types| types.split(','));
     let filter = EventFilter::from_names(names).map_err(Problem::bad_request)?;
-    let request = SubscriptionRequest { from, after, filter, follow: query.follow };
-    Ok(gateway.events.subscribe(request, part).await?)
+    let (from, last) = match from {
+        Some(from) => (from, None),
+        None => gateway.events.end().await?,
+    };
+    let request = SubscriptionRequest { from: Some(from), after, filter, follow: query.follow };
+    Ok((gateway.events.subscribe(request, part).await?, last))
 }
 
 fn part(events: Vec<Event>) -> String {

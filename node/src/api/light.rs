@@ -107,6 +107,7 @@ pub(super) struct PageQuery {
     #[serde(default)]
     from: u64,
     /// Maximum number of links, from 1 to 32. Defaults to 32.
+    #[param(minimum = 1, maximum = 32)]
     limit: Option<usize>,
 }
 
@@ -170,7 +171,7 @@ async fn answer(gateway: &Gateway, wanted: Wanted) -> Result<Json<HeadersBody>, 
 #[utoipa::path(
     get,
     path = "/v1/headers/{height}",
-    params(("height" = String, Path, description = "A height, or `latest`")),
+    params(("height" = String, Path, description = "A height, or `latest`", pattern = "^([0-9]{1,19}|latest)$")),
     responses((status = 200, description = "The headers that prove the requested one", body = HeadersBody), Problem),
 )]
 pub(super) async fn headers(

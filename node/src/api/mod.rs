@@ -17,8 +17,11 @@ mod http;
 #[allow(unused_qualifications, reason = "caused by utoipa's macros")]
 mod http_events;
 #[allow(unused_qualifications, reason = "caused by utoipa's macros")]
+mod http_submissions;
+#[allow(unused_qualifications, reason = "caused by utoipa's macros")]
 mod light;
 mod metrics;
+mod parameters;
 mod policy;
 mod problem;
 mod queries;
@@ -54,7 +57,7 @@ pub use events::event_json;
 pub use grpc::{LedgerEndpoint, ledger_endpoint, serve_grpc};
 pub(crate) use grpc::{MIN_HEIGHT, fixed};
 pub use history::history_client;
-pub use http::read_transaction;
+pub use http_submissions::read_transaction;
 pub use metrics::GatewayMetrics;
 pub use routes::{router, serve_http};
 

@@ -40,6 +40,12 @@ impl Problem {
         Self::new(StatusCode::BAD_REQUEST, "BadRequest", detail)
     }
 
+    /// Begins the explanation with a likely cause.
+    pub(super) fn with_hint(self, hint: Option<&str>) -> Self {
+        let Some(hint) = hint else { return self };
+        Self { detail: format!("{hint} ({})", self.detail), ..self }
+    }
+
     /// Stable reason, for metrics.
     pub(super) fn reason(&self) -> &'static str {
         self.title
@@ -89,14 +95,20 @@ impl From<&Rejection> for Problem {
 
 impl From<QueryError> for Problem {
     fn from(error: QueryError) -> Self {
-        let retry = matches!(error, QueryError::Future { .. } | QueryError::Behind { .. } | QueryError::HistoryAway);
+        let retry = matches!(
+            error,
+            QueryError::Future { .. }
+                | QueryError::Behind { .. }
+                | QueryError::HistoryBehind { .. }
+                | QueryError::HistoryAway
+        );
         let (status, reason) = match error {
             // Not 410: the transaction may be pending, and clients poll on 404.
             QueryError::NotFound(_) | QueryError::NoReceiptSince { .. } => (StatusCode::NOT_FOUND, "NotFound"),
             QueryError::Pruned { .. } => (StatusCode::GONE, "Pruned"),
             QueryError::Future { .. } => (StatusCode::NOT_FOUND, "FutureHeight"),
             // Not 503, which would make proxies eject the node: any client can request any height.
-            QueryError::Behind { .. } => (StatusCode::PRECONDITION_FAILED, "Behind"),
+            QueryError::Behind { .. } | QueryError::HistoryBehind { .. } => (StatusCode::PRECONDITION_FAILED, "Behind"),
             // Not 503 either, because the node itself is healthy.
             QueryError::HistoryAway => (StatusCode::FAILED_DEPENDENCY, "HistoryAway"),
             QueryError::NoHistory => (StatusCode::NOT_FOUND, "NoHistory"),

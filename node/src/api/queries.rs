@@ -9,6 +9,7 @@ use bizra_simplex::Checkpoint;
 use bizra_simplex::types::{Digest, Height};
 use bizra_transaction::{Address, TransactionId};
 use bytes::Bytes;
+use tokio::time::Instant;
 
 use super::{Gateway, fairness};
 use crate::block_store::BlockView;
@@ -20,6 +21,19 @@ const BEHIND_MAX: Duration = Duration::from_secs(2);
 
 /// Longest wait for a receipt.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// The lowest height at which a request may be answered, and how long the request waits for it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct MinHeight {
+    pub(super) height: u64,
+    pub(super) deadline: Instant,
+}
+
+impl MinHeight {
+    pub(super) fn new(height: u64) -> Self {
+        Self { height, deadline: Instant::now() + BEHIND_MAX }
+    }
+}
 
 /// The reason that a query failed.
 #[derive(Debug, thiserror::Error)]
@@ -37,6 +51,8 @@ pub(super) enum QueryError {
     Future { executed: u64 },
     #[error("this node is at height {executed}, below {minimum}; retry shortly, or query another node")]
     Behind { executed: u64, minimum: u64 },
+    #[error("the account history is at height {written}, below {minimum}; retry shortly")]
+    HistoryBehind { written: u64, minimum: u64 },
     #[error("too many requests are waiting; retry shortly")]
     Busy,
     #[error("the node could not read its database")]
@@ -104,8 +120,8 @@ impl Gateway {
     }
 
     /// Waits briefly until the node has executed the `minimum` height.
-    pub(super) async fn reach(&self, minimum: u64) -> Result<(), QueryError> {
-        if tokio::time::timeout(BEHIND_MAX, self.pool.reach(minimum)).await.is_ok() {
+    pub(super) async fn reach(&self, MinHeight { height: minimum, deadline }: MinHeight) -> Result<(), QueryError> {
+        if tokio::time::timeout_at(deadline, self.pool.reach(minimum)).await.is_ok() {
             return Ok(());
         }
         let executed = self.read(|gateway| Ok(gateway.ledger.totals()?.height)).await?;

@@ -19,19 +19,19 @@ use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::http::BODY_MAX_BYTES;
+use super::http_submissions::BODY_MAX_BYTES;
+use super::parameters::{self, Described};
 use super::problem::Problem;
 use super::queries::WAIT_MAX;
 use super::trace::TRACEPARENT;
 use super::{
-    Gateway, GatewayError, GatewayMetrics, SHUTDOWN_GRACE, explorer, fairness, history, http, http_events, light,
+    Gateway, GatewayError, GatewayMetrics, SHUTDOWN_GRACE, explorer, fairness, history, http, http_events,
+    http_submissions, light,
 };
 use crate::connections::ClientListener;
 
 /// Deadline of a request that does not wait for finality.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(3);
-/// Query parameter, accepted on every route, for the lowest height at which the request may be answered.
-const MIN_HEIGHT: &str = "minHeight=";
 /// How long a browser may cache a preflight response.
 const CORS_MAX_AGE: Duration = Duration::from_hours(1);
 
@@ -81,19 +81,15 @@ pub async fn serve_http(
 /// The parts of the API description that do not come from the routes.
 #[derive(OpenApi)]
 #[openapi(
-    info(
-        title = "BIZRA node",
-        description = "Amounts are decimal strings and bytes are hex. Every query accepts `minHeight`, the lowest \
-            height at which it may be answered."
-    ),
+    info(title = "BIZRA node", description = "Amounts are decimal strings and bytes are hex."),
     components(schemas(Problem))
 )]
 struct Document;
 
 /// The routes, for serving them elsewhere.
 pub fn router(gateway: Gateway) -> Router {
-    let (router, document) = OpenApiRouter::with_openapi(Document::openapi())
-        .routes(routes!(http::submit))
+    let (router, mut document) = OpenApiRouter::with_openapi(Document::openapi())
+        .routes(routes!(http_submissions::submit))
         .routes(routes!(http::transaction))
         .routes(routes!(http::proof))
         .routes(routes!(http::account))
@@ -110,6 +106,8 @@ pub fn router(gateway: Gateway) -> Router {
         .routes(routes!(http::chain))
         .routes(routes!(http_events::events))
         .split_for_parts();
+    parameters::describe_min_height(&mut document);
+    let described = Described::in_document(&document);
     // The router is cloned for every request, so share the document.
     let document = Arc::new(document);
     router
@@ -121,7 +119,8 @@ pub fn router(gateway: Gateway) -> Router {
         .method_not_allowed_fallback(|| async {
             Problem::new(StatusCode::METHOD_NOT_ALLOWED, "MethodNotAllowed", "this path does not allow this method")
         })
-        .layer(axum::middleware::from_fn_with_state(gateway.clone(), reach))
+        .layer(axum::middleware::from_fn_with_state(gateway.clone(), parameters::reach))
+        .layer(axum::middleware::from_fn_with_state(described, parameters::reject_foreign))
         .layer(axum::middleware::from_fn(deadline))
         .layer(axum::middleware::from_fn_with_state(gateway.metrics.clone(), timed))
         .layer(axum::middleware::from_fn_with_state(gateway.limits.clone(), fairness::limit_http))
@@ -169,20 +168,6 @@ async fn unknown_path(uri: Uri) -> Response {
         return Redirect::permanent(&format!("{path}{query}")).into_response();
     }
     Problem::new(StatusCode::NOT_FOUND, "NotFound", "unknown path; /v1 lists the available routes").into_response()
-}
-
-/// Removes `minHeight` from the query string and waits until the node has reached that height.
-async fn reach(State(gateway): State<Gateway>, mut request: Request, next: Next) -> Result<Response, Problem> {
-    let query = request.uri().query().unwrap_or_default();
-    let (minimum, rest): (Vec<_>, Vec<_>) = query.split('&').partition(|part| part.starts_with(MIN_HEIGHT));
-    if let Some(minimum) = minimum.first() {
-        let height = minimum.trim_start_matches(MIN_HEIGHT).parse();
-        let height = height.map_err(|_| Problem::bad_request("minHeight must be a block height"))?;
-        let uri = format!("{}?{}", request.uri().path(), rest.join("&")).parse();
-        *request.uri_mut() = uri.map_err(|_| Problem::bad_request("the address is not valid"))?;
-        gateway.reach(height).await?;
-    }
-    Ok(next.run(request).await)
 }
 
 /// Times requests by route. Labeling by path would let clients create unlimited series.

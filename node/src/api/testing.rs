@@ -44,6 +44,10 @@ impl BlockReader for Blocks {
         Ok(self.blocks.lock().unwrap().get(height as usize).cloned())
     }
 
+    fn height_of(&self, digest: Digest) -> Result<Option<Height>, StorageError> {
+        Ok(self.blocks.lock().unwrap().iter().find(|block| block.hash == digest).map(|block| block.header.height))
+    }
+
     fn finalized(&self) -> (Height, Digest) {
         self.blocks.lock().unwrap().last().map(|block| (block.header.height, block.hash)).unwrap_or_default()
     }

@@ -437,7 +437,54 @@ async fn server_sent_events_start_anywhere_and_resume_after_the_last_event_id() 
         seen.push(socket.read_u8().await.unwrap());
     }
     let seen = String::from_utf8_lossy(&seen).into_owned();
-    assert_eq!(ids(&seen).first().zip(ids(&seen).last()), Some((&"3:0", &"3:6")));
+    assert_eq!((&ids(&seen)[..2], ids(&seen).last()), (&["2:6", "3:0"][..], Some(&"3:6")));
+    assert!(seen.contains("x-accel-buffering: no\r\n"), "{seen}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_can_be_resumed_before_it_has_delivered_an_event() {
+    let node = node().await;
+    for height in 1..=2 {
+        let (_, opened) = event_stream(&node, "?types=Transferred&follow=false", "").await;
+        let mut events = v1::events_client::EventsClient::connect(node.grpc.clone()).await.unwrap();
+        let subscribed = events.subscribe(v1::SubscribeRequest::default()).await.unwrap();
+        assert_eq!(subscribed.metadata().get("bizra-from").unwrap(), format!("{height}:0").as_str());
+        finalize(&node, height - 1).await;
+        let resume = format!("Last-Event-ID: {}\r\n", ids(&opened)[0]);
+        let (_, resumed) = event_stream(&node, "?types=Transferred&follow=false", &resume).await;
+        assert_eq!(ids(&resumed), [format!("{height}:5")]);
+    }
+}
+
+/// A request with a minimum height that the node has not reached.
+fn ahead<T: Default>() -> tonic::Request<T> {
+    let mut request = tonic::Request::new(T::default());
+    request.metadata_mut().insert(MIN_HEIGHT, 9.into());
+    request
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_query_honors_a_parameter_or_rejects_it() {
+    let node = node().await;
+    for path in ["/v1/chain?height=1", "/v1/validator-sets/latest?_=1&height=0", "/v1/blocks/1?waitMilliseconds=9"] {
+        assert_eq!(problem(400, &get(&node, path).await), "BadRequest", "{path}");
+    }
+    assert_eq!(get(&node, "/v1/chain?_=1&minHeight=0").await.0, 200);
+    assert_eq!(problem(412, &get(&node, "/v1/chain?minHeight=0&minHeight=9").await), "Behind");
+
+    let ledger = LedgerClient::connect(node.grpc.clone()).await.unwrap();
+    let mut events = v1::events_client::EventsClient::connect(node.grpc.clone()).await.unwrap();
+    let errors = tokio::join!(
+        async { ledger.clone().get_chain(ahead()).await.err() },
+        async { ledger.clone().get_proof(ahead()).await.err() },
+        async { ledger.clone().get_epoch_links(ahead()).await.err() },
+        async { ledger.clone().get_headers(ahead()).await.err() },
+        async { ledger.clone().get_checkpoint(ahead()).await.err() },
+        async { ledger.clone().get_validator_set(ahead()).await.err() },
+        async { events.subscribe(ahead()).await.err() },
+    );
+    let codes = <[_; 7]>::from(errors).map(|error| error.map(|status| status.code()));
+    assert_eq!(codes, [Some(tonic::Code::FailedPrecondition); 7]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -536,5 +583,19 @@ async fn block_streams_yield_the_same_events_and_idle_streams_send_heartbeats() 
         let status =
             client.blocks(v1::BlocksRequest { from_height, parent_hash, history_only: true }).await.unwrap_err();
         assert_eq!(status.code(), code, "{status}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_body_in_another_encoding_is_rejected_with_that_cause() {
+    let node = node().await;
+    for (headers, body, cause) in [
+        ("Content-Type: application/octet-stream", &b"01ab"[..], "decode the hex"),
+        ("Content-Type: application/octet-stream", &[0x1f, 0x8b, 8], "gzip"),
+        ("Content-Type: application/json", &[0x1f, 0x8b, 8], "gzip"),
+        ("Content-Encoding: br", &[0x0b, 0x80], "Content-Encoding br"),
+    ] {
+        let (status, problem) = exchange(&node, &format!("POST /v1/transactions HTTP/1.1\r\n{headers}"), body).await;
+        assert!(status == 400 && problem["detail"].as_str().unwrap().contains(cause), "{problem}");
     }
 }

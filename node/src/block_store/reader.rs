@@ -23,6 +23,8 @@ pub struct BlockView {
 pub trait BlockReader: Send + Sync {
     /// The finalized block at a height; `None` above the last finalized one, or where blocks were pruned.
     fn block(&self, height: Height) -> Result<Option<BlockView>, StorageError>;
+    /// The height of the finalized block with this digest; `None` if there is none, or if it was pruned.
+    fn height_of(&self, block: Digest) -> Result<Option<Height>, StorageError>;
     /// Height and digest of the last finalized block.
     fn finalized(&self) -> (Height, Digest);
     /// An ordered batch; `None` if it was pruned.

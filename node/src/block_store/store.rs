@@ -367,6 +367,10 @@ impl BlockStore {
 }
 
 impl BlockReader for BlockStore {
+    fn height_of(&self, block: Digest) -> Result<Option<Height>, StorageError> {
+        Self::height_of(self, block)
+    }
+
     fn block(&self, height: Height) -> Result<Option<BlockView>, StorageError> {
         if height > self.finalized().0 {
             return Ok(None);

@@ -67,7 +67,10 @@ impl EventsCommand {
                 return Ok(());
             }
         }
-        is_read(out.flush()).map(drop)
+        if is_read(out.flush())? && self.follow {
+            return Err(CliError::failed("the node ended the stream; use --from to continue after the last event"));
+        }
+        Ok(())
     }
 }
 
@@ -85,5 +88,20 @@ fn line(event: &v1::Event) -> String {
             let _ = write!(text, " {name}={value}");
         }
     }
+    if let Some(memo) = crate::memo::text(&event.memo) {
+        let _ = write!(text, " memoText={memo:?}");
+    }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_printable_memo_is_also_shown_as_text() {
+        let of = |memo: &[u8]| line(&v1::Event { memo: memo.to_vec(), ..v1::Event::default() });
+        assert!(of(b"104729").ends_with(r#" memo=313034373239 memoText="104729""#));
+        assert!(of(b"\x1b[2J").ends_with(" memo=1b5b324a"));
+    }
 }

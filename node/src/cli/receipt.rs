@@ -30,12 +30,23 @@ pub(super) struct Receipt {
     pub(super) failure: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     transaction: Option<String>,
+    /// In hex.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    memo: Option<String>,
 }
 
 impl Receipt {
     /// The status of a transaction that a node has admitted for ordering.
     pub(super) fn admitted(id: &impl ToString) -> Self {
-        Self { id: id.to_string(), status: "Admitted", height: None, index: None, failure: None, transaction: None }
+        Self {
+            id: id.to_string(),
+            status: "Admitted",
+            height: None,
+            index: None,
+            failure: None,
+            transaction: None,
+            memo: None,
+        }
     }
 
     fn text(&self) -> String {
@@ -62,6 +73,7 @@ impl From<v1::GetTransactionResponse> for Receipt {
             height: Some(receipt.height),
             index: Some(receipt.index),
             failure: Some(receipt.failure).filter(|failure| !failure.is_empty()),
+            memo: crate::memo::of(&response.transaction).map(hex::encode),
             transaction: Some(hex::encode(response.transaction)).filter(|transaction| !transaction.is_empty()),
         }
     }

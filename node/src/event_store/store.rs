@@ -275,6 +275,19 @@ impl EventLog {
         Ok(Subscription::start(self.clone(), Events::new(start, filter, form), follow))
     }
 
+    /// Returns the position of the next new event, and that of the event before it if this node has it. Before the
+    /// first block, that is 0:0.
+    pub async fn end(&self) -> Result<(Position, Option<Position>), EventError> {
+        let find = |log: &Self| {
+            let height = log.head()?;
+            let index =
+                if height == 0 { Some(0) } else { log.count(height).ok().and_then(|count| count.checked_sub(1)) };
+            let last = index.and_then(|index| Some(Position { height, index: index.try_into().ok()? }));
+            Ok((Position { height: height + 1, index: 0 }, last))
+        };
+        self.read(u64::MAX, find).await?
+    }
+
     /// Streams whole blocks from a height. `parent` is the digest of the preceding block, if the reader knows it.
     pub async fn whole_blocks(
         &self,
@@ -299,7 +312,7 @@ impl EventLog {
         if height == executed + 1 && skip == 0 {
             return Ok(Start { height, skip });
         }
-        if height == 0 && skip == 0 {
+        if height == 0 && index == 0 {
             // The genesis has no events, but 0:0 is accepted to mean "from the beginning".
             return self.start(Some(Position { height: 1, index }), false);
         }

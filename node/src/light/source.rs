@@ -84,7 +84,7 @@ pub struct Source {
 impl Source {
     /// Creates a source from the URL of a node's gRPC port. It connects on first use. Fails if the URL is invalid.
     pub fn new(url: &str) -> Result<Self, String> {
-        let endpoint = endpoint(url).map_err(|error| format!("{url:?} is not a URL like http://host:7200: {error}"))?;
+        let endpoint = endpoint(url)?;
         let channel = endpoint.timeout(ANSWER_TIME_MAX).connect_lazy();
         let client = LedgerClient::with_interceptor(channel, Credentials::of_environment()?);
         Ok(Self { url: url.to_owned(), client, fault: None })

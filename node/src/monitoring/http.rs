@@ -34,9 +34,6 @@ pub enum MonitoringError {
         /// The cause.
         source: std::io::Error,
     },
-    /// The trace collector's address is invalid.
-    #[error("{0:?} is not a valid trace collector address; expected a URL such as http://collector:4317")]
-    Collector(String),
     /// A metric of that name exists already.
     #[error("cannot register the metrics of the node: {0}")]
     Metrics(#[from] prometheus::Error),
@@ -46,7 +43,7 @@ impl From<MonitoringError> for Termination {
     fn from(error: MonitoringError) -> Self {
         let reason = match &error {
             MonitoringError::Bind { .. } => ExitReason::AddressUnavailable,
-            MonitoringError::Collector(_) | MonitoringError::Metrics(_) => ExitReason::InvalidConfiguration,
+            MonitoringError::Metrics(_) => ExitReason::InvalidConfiguration,
         };
         Self { reason, message: error.to_string() }
     }

@@ -125,14 +125,20 @@ pub(super) fn dropped_spans(registry: &Registry) -> Result<IntCounter, prometheu
 }
 
 impl Traces {
-    /// Starts to send spans of this node to a collector at an address such as `http://collector:4317`.
+    /// Starts to send spans of this node to a collector at an address such as `http://collector:4317`. If the
+    /// address is unusable, the node runs without tracing.
     pub fn start(
         address: &str,
         (name, chain_id, public_key): (&str, &str, &[u8; 32]),
         registry: &Registry,
     ) -> Result<Self, MonitoringError> {
-        let endpoint = endpoint(address).map_err(|_| MonitoringError::Collector(address.to_owned()))?;
-        let channel = endpoint.timeout(EXPORT_TIMEOUT).connect_lazy();
+        let channel = match endpoint(address) {
+            Ok(endpoint) => endpoint.timeout(EXPORT_TIMEOUT).connect_lazy(),
+            Err(error) => {
+                tracing::error!("tracing is disabled: {error}");
+                return Ok(Self::default());
+            }
+        };
         let dropped = dropped_spans(registry)?;
         let resource = [("service.name", "bizra-node"), ("service.instance.id", name), ("bizra.chain.id", chain_id)];
         let resource =

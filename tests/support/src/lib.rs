@@ -5,6 +5,7 @@
 //! them. Its unit tests are compiled into a second copy of that library, whose types are different.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a failed helper fails the test")]
 
+pub mod certificates;
 #[cfg(feature = "kubernetes")]
 pub mod cluster;
 pub mod cpu;

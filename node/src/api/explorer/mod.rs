@@ -8,25 +8,25 @@ mod pages;
 #[cfg(test)]
 mod tests;
 
-use axum::Router;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
+use axum::{Extension, Router};
 use bizra_ledger::{Member, Stake, Validator, ValidatorSetRecord};
 use bizra_simplex::Turns;
-use bizra_simplex::types::{Epoch, Height, ValidatorIndex};
+use bizra_simplex::types::{Digest, Epoch, Height, ValidatorIndex};
 use bizra_transaction::{Address, TransactionId};
 use maud::Markup;
 use serde::Deserialize;
 
 use super::Gateway;
-use super::queries::{Chain, FinalizedBlock, FinalizedTransaction, QueryError};
+use super::queries::{Chain, FinalizedBlock, FinalizedTransaction, MinHeight, QueryError};
 use crate::block_store::BlockView;
 use crate::event_store::{EventData, TransactionRef};
 use crate::hexadecimal;
-use crate::state::{Account, Receipt};
+use crate::state::{Account, AtHeight, Receipt};
 use crate::storage::StorageError;
 
 /// Blocks per page of the block list.
@@ -92,7 +92,8 @@ impl From<QueryError> for PageError {
             QueryError::HistoryAway => StatusCode::FAILED_DEPENDENCY,
             QueryError::Pruned { .. } => StatusCode::GONE,
             QueryError::Busy => StatusCode::TOO_MANY_REQUESTS,
-            QueryError::Behind { .. } | QueryError::Stopping => StatusCode::SERVICE_UNAVAILABLE,
+            QueryError::Behind { .. } | QueryError::HistoryBehind { .. } => StatusCode::PRECONDITION_FAILED,
+            QueryError::Stopping => StatusCode::SERVICE_UNAVAILABLE,
             QueryError::Storage(_) => StatusCode::INTERNAL_SERVER_ERROR,
         };
         Self(status, error.to_string())
@@ -255,6 +256,7 @@ async fn account(
     State(gateway): State<Gateway>,
     address: Result<Path<String>, PathRejection>,
     Query(BeforePlace { before }): Query<BeforePlace>,
+    minimum: Option<Extension<MinHeight>>,
 ) -> Page {
     let content = async {
         let Path(address) = address?;
@@ -262,9 +264,11 @@ async fn account(
         let (account, height) = gateway.account(address, None).await?;
         let (crate::state::OwnerState { validator, stake, turns, .. }, _) = gateway.validator(address, None).await?;
         let next_nonce = gateway.next_nonce(&address, &account);
-        let before = before.and_then(|before| before.parse().ok());
+        let wrong = |_| PageError(StatusCode::BAD_REQUEST, "before must be a position, HEIGHT:INDEX".to_owned());
+        let before = before.map(|before| before.parse()).transpose().map_err(wrong)?;
+        let minimum = minimum.map(|Extension(minimum)| minimum);
         // If the history is unavailable, the rest of the page is still rendered.
-        let history = gateway.history(&address, before, 0).await.map_err(|error| error.to_string());
+        let history = gateway.history(&address, before, 0, minimum).await.map_err(|error| error.to_string());
         Ok(pages::account(&AccountDetails { address, account, next_nonce, validator, stake, turns }, height, &history))
     };
     gateway.page("Account", content).await
@@ -297,7 +301,7 @@ impl Gateway {
         let certificate = self.blocks.finalized_headers(height.max(Height(1)))?.map(|headers| headers.finalization);
         let voters = set.into_iter().flat_map(|set| set.members).zip(0..).map(|(member, index)| {
             let turns = match self.ledger.validator(&member.owner, None)? {
-                crate::state::AtHeight::Found(owner, _) => owner.turns,
+                AtHeight::Found(owner, _) => owner.turns,
                 _ => Turns::default(),
             };
             let signed = certificate
@@ -323,17 +327,40 @@ struct Searched {
     q: String,
 }
 
-/// Redirects to the block, transaction or account with this height, ID or address.
+/// Redirects to the block, transaction or account with this height, hash, ID or address.
 async fn search(State(gateway): State<Gateway>, Query(Searched { q }): Query<Searched>) -> Response {
     if let Ok(height) = q.replace([',', '\u{a0}', ' '], "").parse::<u64>() {
         return Redirect::to(&format!("/explorer/blocks/{height}")).into_response();
     }
-    if let Some(id) = hexadecimal::parse(&q) {
-        let is_transaction = gateway.transaction(TransactionId(id), std::time::Duration::ZERO).await.is_ok();
-        let kind = if is_transaction { "transactions" } else { "accounts" };
-        return Redirect::to(&format!("/explorer/{kind}/{}", hex::encode(id))).into_response();
+    let error = match hexadecimal::parse(&q) {
+        Some(bytes) => match gateway.read(move |gateway| gateway.page_of(bytes)).await {
+            Ok(Some(page)) => return Redirect::to(&format!("/explorer/{page}")).into_response(),
+            Ok(None) => PageError(StatusCode::NOT_FOUND, NOTHING_FOUND.to_owned()),
+            Err(error) => error.into(),
+        },
+        None => PageError(StatusCode::BAD_REQUEST, SEARCH_HELP.to_owned()),
+    };
+    gateway.page("Search", async { Err(error) }).await.into_response()
+}
+
+const SEARCH_HELP: &str =
+    "Search for a block height (a number), or for a block hash, transaction ID or account address (64 hex digits).";
+const NOTHING_FOUND: &str = "Nothing was found: this node has no block or transaction with this hash, and no account \
+    with this address has funds or has sent a transaction.";
+
+impl Gateway {
+    /// The path of the transaction, block or account that these bytes identify.
+    fn page_of(&self, bytes: [u8; 32]) -> Result<Option<String>, StorageError> {
+        if self.ledger.transaction(&TransactionId(bytes))?.is_some() {
+            return Ok(Some(format!("transactions/{}", TransactionId(bytes))));
+        }
+        if let Some(height) = self.blocks.height_of(Digest(bytes))? {
+            return Ok(Some(format!("blocks/{height}")));
+        }
+        let address = Address(bytes);
+        let is_used = matches!(self.ledger.account(&address, None)?, AtHeight::Found(account, _) if account != Account::default());
+        let is_owner =
+            matches!(self.ledger.validator(&address, None)?, AtHeight::Found(owner, _) if owner.validator.is_some());
+        Ok((is_used || is_owner).then(|| format!("accounts/{address}")))
     }
-    let why = "Search for a block height (a number), or for a transaction ID or account address (64 hex digits).";
-    let content = async { Err(PageError(StatusCode::BAD_REQUEST, why.to_owned())) };
-    gateway.page("Search", content).await.into_response()
 }

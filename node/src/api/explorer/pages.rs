@@ -41,7 +41,7 @@ pub(super) fn frame(title: &str, head: Option<&Head>, content: &Markup) -> Marku
                         a href="/explorer/parameters" { "Parameters" }
                     }
                     form action="/explorer/search" role="search" {
-                        input name="q" type="search" aria-label="Search" placeholder="Height, transaction or address";
+                        input name="q" type="search" aria-label="Search" placeholder="Block, transaction or address";
                     }
                 }
                 main data-live {
@@ -208,8 +208,7 @@ pub(super) fn transaction(receipt: &Receipt, encoded: Option<&[u8]>) -> Markup {
 
 /// Formats a memo as text if it is printable UTF-8, and as hex otherwise.
 fn text(memo: &[u8]) -> String {
-    let words = std::str::from_utf8(memo).ok().filter(|words| !words.chars().any(char::is_control));
-    words.map_or_else(|| hex::encode(memo), str::to_owned)
+    crate::memo::text(memo).map_or_else(|| hex::encode(memo), str::to_owned)
 }
 
 fn turns(turns: &Turns) -> Markup {
@@ -225,7 +224,7 @@ fn history(account: &str, history: &Result<v1::ListTransactionsResponse, String>
     html! {
         div .scroll {
             table {
-                thead { tr { th { "Block" } th { "Id" } th { "Kind" } th { "From" } th { "To" } th .number { "Amount" } th { "Outcome" } } }
+                thead { tr { th { "Block" } th { "Id" } th { "Kind" } th { "From" } th { "To" } th .number { "Amount" } th { "Memo" } th { "Outcome" } } }
                 tbody { @for one in &page.transactions { (history_row(one)) } }
             }
         }
@@ -245,6 +244,7 @@ fn history_row(one: &v1::AccountTransaction) -> Markup {
             td { (short("accounts", &hex::encode(&one.sender))) }
             td { @if !one.recipient.is_empty() { (short("accounts", &hex::encode(&one.recipient))) } }
             td .number { @if let Some(amount) = one.amount { (amount) } }
+            td { (text(&one.memo)) }
             td { @if one.failure.is_empty() { span .good { "applied" } } @else { span .bad { (one.failure) } } }
         }
     }

@@ -35,6 +35,7 @@ async fn pages_show_chain_data_and_escape_untrusted_text() {
     assert!(
         text.contains("&lt;script&gt;alert(1)&lt;/script&gt; &amp; &quot;so on&quot;") && !text.contains("<script>")
     );
+    assert_eq!(get(&node, &format!("/v1/transactions/{id}")).await.1["memo"], hex::encode(memo));
     for (path, shown) in [
         ("/explorer", "/explorer/blocks/2"),
         ("/explorer?before=2", "Earlier blocks"),
@@ -52,6 +53,8 @@ async fn pages_show_chain_data_and_escape_untrusted_text() {
         ("/explorer/transactions/00", 400),
         (&format!("/explorer/transactions/{}", "0".repeat(64)), 404),
         ("/explorer/search?q=%3Cb%3E", 400),
+        (&format!("/explorer/search?q={}", address(9)), 404),
+        (&format!("/explorer/accounts/{}?before=x", address(2)), 400),
     ] {
         let (found, text) = page(&node, path).await;
         assert!(found == status && text.contains("Nothing to see"), "{path}: {found}");
@@ -61,6 +64,8 @@ async fn pages_show_chain_data_and_escape_untrusted_text() {
     // index.
     for (searched, found) in [
         ("2".to_owned(), "blocks/2".to_owned()),
+        (get(&node, "/v1/blocks/1").await.1["hash"].as_str().unwrap().to_owned(), "blocks/1".to_owned()),
+        (format!("%200x{id}%20"), format!("transactions/{id}")),
         (id.to_uppercase(), format!("transactions/{id}")),
         (address(2).to_string(), format!("accounts/{}", address(2))),
     ] {

@@ -4,6 +4,7 @@ mod admission;
 mod copied;
 mod fence;
 mod history;
+mod integrations;
 mod join;
 mod kill;
 mod light;
