@@ -19,6 +19,8 @@ while [[ $1 != -- ]]; do
         hydra) provide BIZRA_HYDRA tests/edge/hydra/build.sh ;;
         argocd | flux) provide "BIZRA_${1^^}" "tests/$1/build.sh" ;;
         postgres) provide BIZRA_POSTGRES tests/projections/build.sh ;;
+        nginx | pgbouncer) provide "BIZRA_${1^^}" tests/debian-server.sh "$1" ;;
+        schemathesis) provide BIZRA_SCHEMATHESIS tests/projections/schemathesis.sh ;;
         mongodb) provide BIZRA_MONGODB tests/projections/mongodb.sh ;;
         kafka | cassandra | opensearch) provide "BIZRA_${1^^}" tests/projections/java.sh "$1" ;;
         prometheus) provide BIZRA_PROMETHEUS tests/monitoring/prometheus.sh ;;

@@ -3,13 +3,16 @@
 //! Rows are written first, and these writes are idempotent. The position then advances, provided that it is still where
 //! this projection left it.
 
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bizra_ledger::events::WholeBlock;
 use bizra_simplex::types::Digest;
 use futures::TryStreamExt as _;
-use openssl::ssl::{SslConnector, SslMethod};
+use openssl::ssl::{SslConnector, SslConnectorBuilder, SslFiletype, SslMethod, SslVerifyMode};
+use openssl::x509::store::X509StoreBuilder;
+use openssl::x509::{X509, X509StoreContextRef};
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::server::ParsedCertificate;
 use scylla::client::PoolSize;
 use scylla::client::session::Session;
 use scylla::client::session_builder::SessionBuilder;
@@ -19,7 +22,8 @@ use scylla::statement::prepared::PreparedStatement;
 use scylla::statement::{Consistency, Statement};
 use scylla::value::{CqlTimestamp, CqlValue, Row};
 
-use crate::sink::{self, BlockStats, Position, Sink, SinkError, Tip, existing_ca_file};
+use crate::sink::{self, BlockStats, Position, Sink, SinkError, Tip};
+use crate::tls::TlsFiles;
 
 /// Each partition holds one hour of blocks: roughly ten thousand rows, read newest first.
 const TABLES: [&str; 2] = [
@@ -40,12 +44,15 @@ const HOUR_MILLISECONDS: i64 = 3_600_000;
 /// Maximum number of concurrent row writes.
 const CONCURRENT_WRITES_MAX: usize = 64;
 
+/// OpenSSL's `X509_V_ERR_IP_ADDRESS_MISMATCH`.
+const IP_ADDRESS_MISMATCH: i32 = 64;
+
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Connection settings for a keyspace, and the chain that it must contain.
 pub struct Cassandra {
     url: String,
-    ca: Option<PathBuf>,
+    files: TlsFiles,
     genesis_hash: Digest,
 }
 
@@ -98,8 +105,18 @@ struct Address {
     hosts: Vec<String>,
     login: Option<(String, String)>,
     keyspace: String,
-    /// Require TLS, whether or not a CA file exists.
-    tls: bool,
+    tls: Tls,
+}
+
+/// The `tls` parameter of a URL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Tls {
+    /// TLS is used if there is a CA file or a client certificate.
+    Unset,
+    /// A certificate must be valid for its node's IP address or for a host of the URL.
+    Required,
+    /// A certificate must be from the private CA.
+    VerifyCa,
 }
 
 impl Address {
@@ -110,9 +127,10 @@ impl Address {
         let (login, rest) = rest.rsplit_once('@').map_or((None, rest), |(login, rest)| (Some(login), rest));
         let (hosts, keyspace) = rest.split_once('/')?;
         let (keyspace, tls) = match keyspace.split_once('?') {
-            Some((keyspace, "tls=true")) => (keyspace, true),
+            Some((keyspace, "tls=true")) => (keyspace, Tls::Required),
+            Some((keyspace, "tls=verify-ca")) => (keyspace, Tls::VerifyCa),
             Some(_) => return None,
-            None => (keyspace, false),
+            None => (keyspace, Tls::Unset),
         };
         let decode = |text: &str| Some(percent_encoding::percent_decode_str(text).decode_utf8().ok()?.into_owned());
         let login = match login {
@@ -129,36 +147,52 @@ impl Address {
 }
 
 impl Cassandra {
-    /// Configures the keyspace at a URL. If the CA file `ca` exists, connections use TLS.
-    pub fn new(url: &str, ca: Option<&Path>, genesis_hash: Digest) -> Self {
-        Self { url: url.to_owned(), ca: ca.map(Path::to_owned), genesis_hash }
+    /// Configures the keyspace at a URL. If there are TLS files, connections use TLS.
+    pub fn new(url: &str, files: TlsFiles, genesis_hash: Digest) -> Self {
+        Self { url: url.to_owned(), files, genesis_hash }
     }
 
-    fn builder(&self) -> Result<SessionBuilder, String> {
+    fn builder(&self) -> Result<SessionBuilder, SinkError> {
         let address = Address::parse(&self.url)
-            .ok_or("invalid database URL; use cassandra://user:password@host,host/keyspace, optionally with ?tls=true, and percent-encode special characters")?;
+            .ok_or_else(|| SinkError::Refused("invalid database URL; use cassandra://user:password@host,host/keyspace, optionally with ?tls=true or ?tls=verify-ca, and percent-encode special characters".to_owned()))?;
+        let tls = (address.tls != Tls::Unset || self.files.has_files()).then(|| self.tls(&address)).transpose()?;
         let mut builder = SessionBuilder::new()
             .known_nodes(&address.hosts)
             .use_keyspace(address.keyspace, false)
             .pool_size(PoolSize::PerHost(std::num::NonZeroUsize::MIN))
-            .connection_timeout(CONNECT_TIMEOUT);
+            .connection_timeout(CONNECT_TIMEOUT)
+            .tls_context(tls);
         if let Some((user, password)) = address.login {
             builder = builder.user(user, password);
-        }
-        let ca = existing_ca_file(self.ca.as_deref());
-        if address.tls || ca.is_some() {
-            let mut tls = SslConnector::builder(SslMethod::tls_client()).map_err(|error| error.to_string())?;
-            if let Some(ca) = ca {
-                tls.set_ca_file(ca).map_err(|error| format!("{}: {error}", ca.display()))?;
-            }
-            builder = builder.tls_context(Some(tls));
         }
         Ok(builder)
     }
 
+    /// The driver verifies only IP addresses, which the certificates of pods do not have.
+    fn tls(&self, address: &Address) -> Result<SslConnectorBuilder, SinkError> {
+        let any_name = address.tls == Tls::VerifyCa;
+        let roots = if any_name { self.files.private_roots()? } else { self.files.roots()? };
+        let hosts = address.hosts.clone();
+        let build = || -> Result<SslConnectorBuilder, openssl::error::ErrorStack> {
+            let (mut tls, mut store) = (SslConnector::builder(SslMethod::tls_client())?, X509StoreBuilder::new()?);
+            roots.iter().flat_map(|root| X509::from_der(root)).try_for_each(|root| store.add_cert(root))?;
+            tls.set_cert_store(store.build());
+            tls.set_verify_callback(SslVerifyMode::PEER, move |is_valid, context| {
+                is_valid
+                    || (context.error().as_raw() == IP_ADDRESS_MISMATCH && (any_name || names_one_of(context, &hosts)))
+            });
+            if let Some((certificate, key)) = &self.files.identity {
+                tls.set_certificate_chain_file(certificate)?;
+                tls.set_private_key_file(key, SslFiletype::PEM)?;
+            }
+            Ok(tls)
+        };
+        build().map_err(|error| SinkError::Refused(format!("cannot configure TLS: {error}")))
+    }
+
     /// Creates any missing tables and reads the current position.
     pub async fn open(&self) -> Result<CassandraSink, SinkError> {
-        let session = self.builder().map_err(SinkError::Refused)?.build().await?;
+        let session = self.builder()?.build().await?;
         for table in TABLES {
             session.query_unpaged(table, &[]).await?;
         }
@@ -180,6 +214,15 @@ impl Cassandra {
         let position = Position { height: height.cast_unsigned(), hash };
         Ok(CassandraSink { session, insert, advance, position })
     }
+}
+
+/// True if the certificate that is being verified is valid for one of these hosts, each with an optional port.
+fn names_one_of(context: &X509StoreContextRef, hosts: &[String]) -> bool {
+    let Some(Ok(certificate)) = context.current_cert().map(openssl::x509::X509Ref::to_der) else { return false };
+    let certificate = CertificateDer::from(certificate);
+    let mut names = hosts.iter().filter_map(|host| ServerName::try_from(host.split(':').next()?).ok());
+    ParsedCertificate::try_from(&certificate)
+        .is_ok_and(|certificate| names.any(|name| rustls::client::verify_server_name(&certificate, &name).is_ok()))
 }
 
 fn rows(result: QueryResult) -> Result<QueryRowsResult, SinkError> {
@@ -257,8 +300,8 @@ mod tests {
         let read = Address::parse("cassandra://me:a%2Fb:c@one,two:9043/chain");
         let hosts = ["one", "two:9043"].map(str::to_owned).to_vec();
         let login = Some(("me".to_owned(), "a/b:c".to_owned()));
-        assert_eq!(read, Some(Address { hosts, login, keyspace: "chain".to_owned(), tls: false }));
-        assert!(Address::parse("cassandra://host/chain?tls=true").is_some_and(|address| address.tls));
+        assert_eq!(read, Some(Address { hosts, login, keyspace: "chain".to_owned(), tls: Tls::Unset }));
+        assert!(Address::parse("cassandra://host/chain?tls=true").is_some_and(|address| address.tls == Tls::Required));
         assert!(Address::parse("cassandra://host/chain").is_some_and(|address| address.login.is_none()));
         for wrong in [
             "cassandra://host",

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use bizra_monitoring::{LogFormat, logging};
 use bizra_proto::ceremony::{Genesis, genesis_hash};
@@ -11,12 +12,13 @@ use bizra_simplex::types::Digest;
 use clap::{Args, Parser, Subcommand};
 use tonic::transport::Server;
 
-use crate::kafka::Kafka;
+use crate::kafka::{Kafka, KafkaSettings};
 use crate::monitoring::{self, Metrics};
 use crate::postgres::{Generation, Postgres, PostgresSink};
 use crate::run::run;
-use crate::sink::{Sink, SinkError};
+use crate::sink::{Sink, SinkError, within};
 use crate::source::Source;
+use crate::tls::TlsFiles;
 #[cfg(feature = "all-stores")]
 use crate::{cassandra::Cassandra, mongodb::MongoDb, redis::Redis};
 
@@ -65,21 +67,42 @@ struct ChainArgs {
     /// Address on which to serve `/livez`, `/readyz` and `/metrics`.
     #[arg(long, value_name = "ADDRESS", env = "BIZRA_MONITORING", default_value = "127.0.0.1:7500")]
     monitoring: SocketAddr,
+    /// Time after which an operation on the store is abandoned and retried on a new connection.
+    #[arg(long, value_name = "SECONDS", env = "BIZRA_TIMEOUT", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..))]
+    timeout: u32,
+}
+
+#[derive(Args, Clone, Debug)]
+struct TlsArgs {
+    /// PEM file of CA certificates to trust in addition to the system's. Ignored if the file does not exist. For
+    /// Cassandra, and for Kafka with --bootstrap-servers, an existing file also enables TLS.
+    #[arg(long, value_name = "FILE", env = "BIZRA_CA")]
+    ca: Option<PathBuf>,
+    /// PEM file of the client certificate, for a store that requires mutual TLS.
+    #[arg(long, value_name = "FILE", env = "BIZRA_CERTIFICATE", requires = "key")]
+    certificate: Option<PathBuf>,
+    /// PEM file of the client certificate's key.
+    #[arg(long, value_name = "FILE", env = "BIZRA_CERTIFICATE_KEY", requires = "certificate")]
+    key: Option<PathBuf>,
+}
+
+impl From<TlsArgs> for TlsFiles {
+    fn from(TlsArgs { ca, certificate, key }: TlsArgs) -> Self {
+        Self { ca, identity: certificate.zip(key) }
+    }
 }
 
 #[derive(Args, Clone, Debug)]
 struct StoreArgs {
     #[command(flatten)]
     chain: ChainArgs,
-    /// Connection URL: `postgres://user:password@host/database?sslmode=require`,
+    /// Connection URL: `postgres://user:password@host/database?sslmode=verify-full`,
     /// `cassandra://user:password@host,host/keyspace`, `mongodb://user:password@host/database?tls=true` or
     /// `rediss://user:password@host`.
     #[arg(long, value_name = "URL", env = "BIZRA_DATABASE", hide_env_values = true)]
     database: String,
-    /// PEM file of CA certificates to trust in addition to the system's. Ignored if the file does not exist. For
-    /// Cassandra, an existing file also enables TLS.
-    #[arg(long, value_name = "FILE", env = "BIZRA_CA")]
-    ca: Option<PathBuf>,
+    #[command(flatten)]
+    tls: TlsArgs,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -99,8 +122,17 @@ struct KafkaArgs {
     #[command(flatten)]
     chain: ChainArgs,
     /// File of librdkafka client properties: `bootstrap.servers=kafka-0:9092`, and any TLS and SASL settings.
-    #[arg(long, value_name = "FILE", env = "BIZRA_PROPERTIES")]
-    properties: PathBuf,
+    #[arg(long, value_name = "FILE", env = "BIZRA_PROPERTIES", required_unless_present = "bootstrap_servers")]
+    properties: Option<PathBuf>,
+    /// Brokers, as `host:port,host:port`. The security protocol then follows from --user and the TLS options, and a
+    /// missing properties file is ignored.
+    #[arg(long, value_name = "ADDRESSES", env = "BIZRA_BOOTSTRAP_SERVERS")]
+    bootstrap_servers: Option<String>,
+    /// Directory with the files of a Strimzi user: `sasl.jaas.config`, or `user.crt` and `user.key`.
+    #[arg(long, value_name = "DIR", env = "BIZRA_KAFKA_USER", requires = "bootstrap_servers")]
+    user: Option<PathBuf>,
+    #[command(flatten)]
+    tls: TlsArgs,
 }
 
 impl CommandLine {
@@ -152,6 +184,10 @@ const STORE_NOT_BUILT: &str = "this development build has no Cassandra, MongoDB 
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
 impl ChainArgs {
+    fn timeout(&self) -> Duration {
+        Duration::from_secs(self.timeout.into())
+    }
+
     /// Reads the genesis and builds the block source.
     fn source(&self) -> Result<(Genesis, Source), String> {
         let path = self.genesis.display();
@@ -165,12 +201,14 @@ impl ChainArgs {
 /// Serves the monitoring endpoints while `project` runs.
 async fn with_monitoring(
     listen: SocketAddr,
+    source: &Source,
     project: impl AsyncFnOnce(Metrics) -> Result<(), AnyError>,
 ) -> Result<(), AnyError> {
     let metrics = Metrics::new()?;
     let serving = monitoring::serve(listen, metrics.clone());
     tokio::select! {
-        result = project(metrics) => result,
+        result = project(metrics.clone()) => result,
+        never = metrics.follow_height(source) => match never {},
         served = serving => Err(format!("cannot serve on {listen}: {:?}", served.err()).into()),
     }
 }
@@ -181,8 +219,8 @@ async fn follow_chain<S: Sink, F: Future<Output = Result<S, SinkError>>>(
     source: &Source,
     open: impl Fn() -> F,
 ) -> Result<(), AnyError> {
-    with_monitoring(chain.monitoring, async |metrics| {
-        run(source, open, &metrics, |_, _| false).await?;
+    with_monitoring(chain.monitoring, source, async |metrics| {
+        Box::pin(run(source, chain.timeout(), open, &metrics, |_, _| false)).await?;
         Ok(())
     })
     .await
@@ -191,29 +229,30 @@ async fn follow_chain<S: Sink, F: Future<Output = Result<S, SinkError>>>(
 impl Command {
     async fn run(self) -> Result<(), AnyError> {
         match self {
-            Self::Postgres(arguments) => arguments.run(Generation::Current).await,
-            Self::Rebuild(arguments) => arguments.run(Generation::Next).await,
-            Self::Kafka(KafkaArgs { chain, properties }) => {
+            Self::Postgres(arguments) => Box::pin(arguments.run(Generation::Current)).await,
+            Self::Rebuild(arguments) => Box::pin(arguments.run(Generation::Next)).await,
+            Self::Kafka(KafkaArgs { chain, properties, bootstrap_servers, user, tls }) => {
                 let (genesis, source) = chain.source()?;
-                let kafka = Kafka::new(&properties, &genesis.chain_id, source.genesis_hash)?;
+                let settings = KafkaSettings { properties, bootstrap_servers, user, files: tls.into() };
+                let kafka = Kafka::new(settings, &genesis.chain_id, source.genesis_hash);
                 follow_chain(&chain, &source, || kafka.open()).await
             }
             #[cfg(feature = "all-stores")]
-            Self::Cassandra(StoreArgs { chain, database, ca }) => {
+            Self::Cassandra(StoreArgs { chain, database, tls }) => {
                 let (_, source) = chain.source()?;
-                let cassandra = Cassandra::new(&database, ca.as_deref(), source.genesis_hash);
+                let cassandra = Cassandra::new(&database, tls.into(), source.genesis_hash);
                 follow_chain(&chain, &source, || cassandra.open()).await
             }
             #[cfg(feature = "all-stores")]
-            Self::MongoDb(StoreArgs { chain, database, ca }) => {
+            Self::MongoDb(StoreArgs { chain, database, tls }) => {
                 let (genesis, source) = chain.source()?;
-                let mongodb = MongoDb::new(&database, ca.as_deref(), genesis, source.genesis_hash);
+                let mongodb = MongoDb::new(&database, tls.into(), genesis, source.genesis_hash);
                 follow_chain(&chain, &source, || mongodb.open()).await
             }
             #[cfg(feature = "all-stores")]
-            Self::Redis(StoreArgs { chain, database, ca }) => {
+            Self::Redis(StoreArgs { chain, database, tls }) => {
                 let (genesis, source) = chain.source()?;
-                let redis = Redis::new(&database, ca.as_deref(), &genesis.chain_id, source.genesis_hash);
+                let redis = Redis::new(&database, tls.into(), &genesis.chain_id, source.genesis_hash);
                 follow_chain(&chain, &source, || redis.open(&source)).await
             }
             #[cfg(not(feature = "all-stores"))]
@@ -226,25 +265,33 @@ impl Command {
     }
 }
 
+/// The end of a rebuild waits for readers and drops many tables, so it may take this many times the usual timeout.
+const PUBLISH_TIMEOUTS: u32 = 10;
+
 impl PostgresArgs {
     async fn run(self, generation: Generation) -> Result<(), AnyError> {
         let Self { store, listen, keep_gib } = self;
         let (genesis, source) = store.chain.source()?;
+        let timeout = store.chain.timeout();
         let keep_bytes = u64::from(keep_gib) << 30;
-        let postgres = Postgres::new(&store.database, store.ca.as_deref(), genesis, source.genesis_hash, keep_bytes)?;
+        let postgres = Postgres::new(&store.database, store.tls.into(), genesis, source.genesis_hash, keep_bytes)?;
         let history_server = async {
             match listen.filter(|_| generation == Generation::Current) {
                 Some(listen) => Server::builder().add_service(postgres.history()).serve(on_this_host(listen)).await,
                 None => std::future::pending().await,
             }
         };
-        let writing = with_monitoring(store.chain.monitoring, async |metrics| {
+        let writing = with_monitoring(store.chain.monitoring, &source, async |metrics| {
             let open = || postgres.open(generation);
             let is_done = |sink: &PostgresSink, finalized: u64| {
                 generation == Generation::Next && sink.position().height >= finalized
             };
-            while !run(&source, open, &metrics, is_done).await?.publish().await? {}
-            Ok(())
+            loop {
+                let rebuilt = run(&source, timeout, open, &metrics, is_done).await?;
+                if within(PUBLISH_TIMEOUTS * timeout, rebuilt.publish()).await? {
+                    return Ok(());
+                }
+            }
         });
         tokio::select! {
             result = writing => result,

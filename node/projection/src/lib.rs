@@ -20,3 +20,4 @@ pub mod redis;
 pub mod run;
 pub mod sink;
 pub mod source;
+pub mod tls;

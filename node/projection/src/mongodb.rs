@@ -6,7 +6,10 @@
 //! still where this projection left it.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::fs::File;
+use std::io::Write as _;
+use std::os::fd::AsRawFd as _;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +23,8 @@ use mongodb::error::{Error, ErrorKind, WriteFailure};
 use mongodb::options::{ClientOptions, Tls};
 use mongodb::{Client, Collection, Database};
 
-use crate::sink::{self, Position, Sink, SinkError, Tip, existing_ca_file};
+use crate::sink::{self, Position, Sink, SinkError, Tip};
+use crate::tls::TlsFiles;
 
 /// Timeout for selecting a server and connecting to it.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -52,7 +56,7 @@ fn is_duplicate(error: &Error) -> bool {
 #[derive(Clone, Debug)]
 pub struct MongoDb {
     url: String,
-    ca: Option<PathBuf>,
+    files: TlsFiles,
     genesis: Arc<Genesis>,
     genesis_hash: Digest,
 }
@@ -91,9 +95,9 @@ impl Collections {
 }
 
 impl MongoDb {
-    /// Configures the database at a URL. With TLS, the CA in `ca` is trusted unless the URL specifies a CA file.
-    pub fn new(url: &str, ca: Option<&Path>, genesis: Genesis, genesis_hash: Digest) -> Self {
-        Self { url: url.to_owned(), ca: ca.map(Path::to_owned), genesis: Arc::new(genesis), genesis_hash }
+    /// Configures the database at a URL. With TLS, `files` apply unless the URL names its own.
+    pub fn new(url: &str, files: TlsFiles, genesis: Genesis, genesis_hash: Digest) -> Self {
+        Self { url: url.to_owned(), files, genesis: Arc::new(genesis), genesis_hash }
     }
 
     async fn connect(&self) -> Result<Database, SinkError> {
@@ -103,13 +107,21 @@ impl MongoDb {
                 "invalid database URL; use mongodb://user:password@host/database, and percent-encode special characters".to_owned(),
             )
         };
-        let mut options = ClientOptions::parse(&self.url).await.map_err(|_| wrong())?;
+        if self.url.starts_with("mongodb+srv:") {
+            let what = "mongodb+srv URLs are not supported; use the form mongodb://host,host/database?replicaSet=name";
+            return Err(SinkError::Refused(what.to_owned()));
+        }
+        let mut options = ClientOptions::parse(self.url.trim()).await.map_err(|_| wrong())?;
         options.app_name = Some("bizra-projection".to_owned());
         options.server_selection_timeout = Some(CONNECT_TIMEOUT);
         options.connect_timeout = Some(CONNECT_TIMEOUT);
+        let identity = self.files.identity_pem()?.map(|(certificate, key)| in_memory(&format!("{certificate}\n{key}")));
+        let identity =
+            identity.transpose().map_err(|error| SinkError::Refused(format!("cannot configure TLS: {error}")))?;
         if let Some(Tls::Enabled(tls)) = &mut options.tls {
-            tls.ca_file_path =
-                tls.ca_file_path.take().or_else(|| existing_ca_file(self.ca.as_deref()).map(Path::to_owned));
+            tls.ca_file_path = tls.ca_file_path.take().or_else(|| self.files.ca().map(Path::to_owned));
+            let path = identity.as_ref().map(|file| format!("/proc/self/fd/{}", file.as_raw_fd()).into());
+            tls.cert_key_file_path = tls.cert_key_file_path.take().or(path);
         }
         Client::with_options(options)?.default_database().ok_or_else(wrong)
     }
@@ -163,6 +175,13 @@ impl MongoDb {
             result => Ok(result.map(drop)?),
         }
     }
+}
+
+/// The driver reads a certificate and its key from one file when the client is created, and a pod has no writable disk.
+fn in_memory(text: &str) -> std::io::Result<File> {
+    let mut file = File::from(rustix::fs::memfd_create("identity", rustix::fs::MemfdFlags::CLOEXEC)?);
+    file.write_all(text.as_bytes())?;
+    Ok(file)
 }
 
 /// An open MongoDB store.

@@ -1,8 +1,7 @@
 //! `/livez`, `/readyz` and `/metrics` of a projection.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::Router;
@@ -15,10 +14,14 @@ use bizra_proto::port::on_this_host;
 use prometheus::{Gauge, Histogram, HistogramOpts, IntCounter, IntGauge, TextEncoder};
 use tokio::net::TcpListener;
 
-use crate::sink::Tip;
+use crate::sink::{Position, SinkError, Tip};
+use crate::source::Source;
 
 /// A projection that lags this much is not ready, because readers would see stale data.
 const READY_LAG_MAX: Duration = Duration::from_mins(1);
+
+/// Interval at which the nodes are asked for their height, which a projection that cannot write would not learn.
+const HEIGHT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The metrics of a projection. Cheap to clone.
 #[derive(Clone)]
@@ -35,8 +38,20 @@ pub struct Metrics {
     pub compared: IntCounter,
     /// Compared accounts that differed from the node's state.
     pub differing: IntCounter,
-    /// Time of the last block written, in milliseconds since the Unix epoch; 0 before the first.
-    written: Arc<AtomicU64>,
+    started_milliseconds: u64,
+    progress: Arc<Mutex<Progress>>,
+}
+
+/// What the gauges and the readiness are computed from when they are requested.
+#[derive(Default)]
+struct Progress {
+    height: u64,
+    /// The highest finalized height that a node has reported.
+    finalized_height: u64,
+    /// Time of the last block that this process has written, in milliseconds since the Unix epoch.
+    written_milliseconds: Option<u64>,
+    /// Why the last attempt to write has failed.
+    failure: Option<String>,
 }
 
 fn now_milliseconds() -> u64 {
@@ -53,7 +68,10 @@ impl Metrics {
             registry: Registry::of_process()?,
             height: IntGauge::new("bizra_projection_height", "Height of the last block in the store.")?,
             lag_blocks: IntGauge::new("bizra_projection_lag_blocks", "Finalized blocks not yet in the store.")?,
-            lag_seconds: Gauge::new("bizra_projection_lag_seconds", "Age of the last block when it was written.")?,
+            lag_seconds: Gauge::new(
+                "bizra_projection_lag_seconds",
+                "Age of the last block in the store, or of the process until it has written one.",
+            )?,
             write_seconds: Histogram::with_opts(write.buckets(buckets))?,
             rows: IntCounter::new("bizra_projection_rows_total", "Rows written to the store.")?,
             compared: IntCounter::new(
@@ -64,7 +82,8 @@ impl Metrics {
                 "bizra_projection_differing_total",
                 "Compared accounts that differed from the node's state.",
             )?,
-            written: Arc::default(),
+            started_milliseconds: now_milliseconds(),
+            progress: Arc::default(),
         };
         metrics.registry.register(Box::new(metrics.height.clone()))?;
         metrics.registry.register(Box::new(metrics.lag_blocks.clone()))?;
@@ -81,18 +100,53 @@ impl Metrics {
         self.registry.table()
     }
 
-    /// Records the last block that was written.
-    pub fn wrote(&self, last: &Tip) {
-        self.height.set(last.height.cast_signed());
-        self.lag_blocks.set(last.finalized_height.saturating_sub(last.height).cast_signed());
-        self.lag_seconds.set(now_milliseconds().saturating_sub(last.time_milliseconds) as f64 / 1_000.0);
-        self.written.store(last.time_milliseconds, Ordering::Relaxed);
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn is_ready(&self) -> bool {
-        let age = now_milliseconds().saturating_sub(self.written.load(Ordering::Relaxed));
-        Duration::from_millis(age) < READY_LAG_MAX
+    /// Records the position of a store that was just opened.
+    pub(crate) fn opened(&self, position: Position) {
+        self.progress().height = position.height;
     }
+
+    /// Records the last block that was written.
+    pub(crate) fn wrote(&self, last: &Tip) {
+        let mut progress = self.progress();
+        *progress = Progress {
+            height: last.height,
+            finalized_height: progress.finalized_height.max(last.finalized_height),
+            written_milliseconds: Some(last.time_milliseconds),
+            failure: None,
+        };
+    }
+
+    /// Records why the store cannot be written.
+    pub(crate) fn failed(&self, error: &SinkError) {
+        self.progress().failure = Some(error.to_string());
+    }
+
+    /// Keeps the chain's height current.
+    pub(crate) async fn follow_height(&self, source: &Source) -> std::convert::Infallible {
+        loop {
+            if let Some(end) = source.end().await {
+                let mut progress = self.progress();
+                progress.finalized_height = progress.finalized_height.max(end.height);
+            }
+            tokio::time::sleep(HEIGHT_INTERVAL).await;
+        }
+    }
+
+    fn update_gauges(&self) {
+        let progress = self.progress();
+        self.height.set(progress.height.cast_signed());
+        self.lag_blocks.set(progress.finalized_height.saturating_sub(progress.height).cast_signed());
+        let since = progress.written_milliseconds.unwrap_or(self.started_milliseconds);
+        self.lag_seconds.set(age(since).as_secs_f64());
+    }
+}
+
+fn age(milliseconds: u64) -> Duration {
+    Duration::from_millis(now_milliseconds().saturating_sub(milliseconds))
 }
 
 /// Serves until the process ends.
@@ -106,13 +160,18 @@ pub async fn serve(listen: SocketAddr, metrics: Metrics) -> std::io::Result<()> 
 }
 
 async fn ready(State(metrics): State<Metrics>) -> Response {
-    if metrics.is_ready() {
+    let progress = metrics.progress();
+    if progress.written_milliseconds.is_some_and(|written| age(written) < READY_LAG_MAX) {
         return "ready\n".into_response();
     }
-    (StatusCode::SERVICE_UNAVAILABLE, "the last block in the store is older than a minute\n").into_response()
+    // The operator copies the cause into the Network's status.
+    let cause = progress.failure.as_ref().map(|failure| format!("cause: {failure}\n")).unwrap_or_default();
+    let text = format!("the last block in the store is older than a minute\n{cause}");
+    (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
 }
 
 async fn text(State(metrics): State<Metrics>) -> Response {
+    metrics.update_gauges();
     match TextEncoder::new().encode_to_string(&metrics.registry.gather()) {
         Ok(text) => ([(header::CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),

@@ -4,17 +4,17 @@
 //! cache starts at the chain's current height. Writes `WATCH` the head, so only one of two concurrent projections
 //! advances it.
 
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bizra_ledger::events::{Event, EventData, WholeBlock};
 use bizra_simplex::types::Digest;
 use redis::aio::MultiplexedConnection;
-use redis::{AsyncConnectionConfig, Client, ErrorKind, RedisError, RetryMethod, TlsCertificates};
+use redis::{AsyncConnectionConfig, Client, ClientTlsConfig, ErrorKind, RedisError, RetryMethod, TlsCertificates};
 use serde_json::{Value, json};
 
-use crate::sink::{self, BlockStats, Position, Sink, SinkError, Tip, existing_ca_file};
+use crate::sink::{self, BlockStats, Position, Sink, SinkError, Tip};
 use crate::source::Source;
+use crate::tls::TlsFiles;
 
 /// Time to live of a block and its receipts.
 const KEEP_SECONDS: u32 = 3_600;
@@ -37,35 +37,43 @@ impl From<RedisError> for SinkError {
 /// Connection settings for a server, and the chain that it must contain.
 pub struct Redis {
     url: String,
-    ca: Option<PathBuf>,
+    files: TlsFiles,
     chain_id: String,
     genesis_hash: Digest,
 }
 
 impl Redis {
-    /// Configures the server at a URL. `ca` holds the server's CA certificate, if the system does not already trust it.
-    pub fn new(url: &str, ca: Option<&Path>, chain_id: &str, genesis_hash: Digest) -> Self {
-        Self { url: url.to_owned(), ca: ca.map(Path::to_owned), chain_id: chain_id.to_owned(), genesis_hash }
+    /// Configures the server at a URL. `files` apply to a `rediss` URL.
+    pub fn new(url: &str, files: TlsFiles, chain_id: &str, genesis_hash: Digest) -> Self {
+        Self { url: url.trim().to_owned(), files, chain_id: chain_id.to_owned(), genesis_hash }
     }
 
-    fn client(&self) -> Result<Client, String> {
+    fn client(&self) -> Result<Client, SinkError> {
         let url = self.url.as_str();
-        let read = |path: &Path| std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()));
-        let root_cert = existing_ca_file(self.ca.as_deref()).map(read).transpose()?;
-        let client = if root_cert.is_some() && url.starts_with("rediss") {
-            Client::build_with_tls(url, TlsCertificates { client_tls: None, root_cert })
+        let client = if url.starts_with("rediss") {
+            let identity = self.files.identity_pem()?;
+            let client_tls = identity
+                .map(|(certificate, key)| ClientTlsConfig { client_cert: certificate.into(), client_key: key.into() });
+            Client::build_with_tls(url, TlsCertificates { client_tls, root_cert: Some(self.files.roots_pem()?.into()) })
         } else {
             Client::open(url)
         };
-        client.map_err(|error| format!("invalid Redis URL: {}", error.category()))
+        let form = "use redis://user:password@host or rediss://user:password@host";
+        client.map_err(|error| SinkError::Refused(format!("invalid Redis URL: {}; {form}", error.category())))
     }
 
     /// Connects and reads the current position.
     pub async fn open(&self, source: &Source) -> Result<RedisSink, SinkError> {
         let config = AsyncConnectionConfig::new();
         let config = config.set_connection_timeout(Some(REQUEST_TIMEOUT)).set_response_timeout(Some(REQUEST_TIMEOUT));
-        let mut connection =
-            self.client().map_err(SinkError::Refused)?.get_multiplexed_async_connection_with_config(&config).await?;
+        let mut connection = self.client()?.get_multiplexed_async_connection_with_config(&config).await?;
+        // A user may lack the permission for `INFO`.
+        let info: String = redis::cmd("INFO").arg("server").query_async(&mut connection).await.unwrap_or_default();
+        if let Some(mode) = ["cluster", "sentinel"].iter().find(|mode| info.contains(&format!("_mode:{mode}"))) {
+            let what =
+                format!("Redis runs in {mode} mode, which is not supported; use a standalone server or a primary");
+            return Err(SinkError::Refused(what));
+        }
         let place = key(&self.chain_id, "head");
         let head: Option<String> = redis::cmd("GET").arg(&place).query_async(&mut connection).await?;
         let position = match &head {

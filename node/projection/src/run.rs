@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinError, JoinSet};
 
 use crate::monitoring::Metrics;
-use crate::sink::{Sink, SinkError, Tip};
+use crate::sink::{Sink, SinkError, Tip, within};
 use crate::source::{Source, SourceError};
 
 /// Blocks read ahead of the store.
@@ -41,21 +41,23 @@ pub enum ProjectionError {
 }
 
 /// Writes blocks to the store that `open` returns, until `is_done` returns true or an error requires manual action.
-/// Reopens the store after a transient error.
+/// Reopens the store after a transient error, or if an operation takes longer than `timeout`.
 pub async fn run<S: Sink, F: Future<Output = Result<S, SinkError>>>(
     source: &Source,
+    timeout: Duration,
     open: impl Fn() -> F,
     metrics: &Metrics,
     is_done: impl Fn(&S, u64) -> bool,
 ) -> Result<S, ProjectionError> {
     loop {
-        let ended = match open().await {
-            Ok(sink) => session(source, sink, metrics, &is_done).await,
+        let ended = match within(timeout, open()).await {
+            Ok(sink) => session(source, timeout, sink, metrics, &is_done).await,
             Err(error) => Err(error.into()),
         };
         match ended {
             Err(ProjectionError::Sink(error @ (SinkError::Unavailable(_) | SinkError::Overtaken))) => {
                 tracing::warn!("cannot write to the store, retrying: {error}");
+                metrics.failed(&error);
                 tokio::time::sleep(RETRY_DELAY).await;
             }
             ended => return ended,
@@ -93,12 +95,14 @@ async fn prepare<S: Sink>(
 
 async fn session<S: Sink>(
     source: &Source,
+    timeout: Duration,
     mut sink: S,
     metrics: &Metrics,
     is_done: &impl Fn(&S, u64) -> bool,
 ) -> Result<S, ProjectionError> {
     let position = sink.position();
     tracing::info!(height = position.height, "opened the store");
+    metrics.opened(position);
     let (sender, blocks) = mpsc::channel(BLOCKS_AHEAD);
     let (prepared_sender, mut prepared) = mpsc::channel::<Prepared<S>>(1);
     let following = source.clone();
@@ -109,7 +113,8 @@ async fn session<S: Sink>(
     let mut maintained = Instant::now();
     while let Some((rows, last)) = prepared.recv().await {
         let started = Instant::now();
-        metrics.rows.inc_by(sink.write(rows, last).await?);
+        let written = within(timeout, sink.write(rows, last)).await;
+        metrics.rows.inc_by(written.map_err(|error| error.because(sink.retried_error()))?);
         metrics.write_seconds.observe(started.elapsed().as_secs_f64());
         metrics.wrote(&last);
         if is_done(&sink, last.finalized_height) {
@@ -117,8 +122,8 @@ async fn session<S: Sink>(
         }
         if maintained.elapsed() >= MAINTENANCE_INTERVAL {
             maintained = Instant::now();
-            sink.maintain().await?;
-            let samples = sink.sample().await?;
+            within(timeout, sink.maintain()).await?;
+            let samples = within(timeout, sink.sample()).await?;
             if let Some(differing) = source.compare(sink.position().height, &samples).await {
                 metrics.compared.inc_by(samples.len() as u64);
                 metrics.differing.inc_by(differing as u64);

@@ -1,7 +1,7 @@
 //! The [`Sink`] trait that every store implements, and the types that stores share.
 
 use std::future::Future;
-use std::path::Path;
+use std::time::Duration;
 
 use bizra_ledger::events::{Event, EventData, WholeBlock};
 use bizra_simplex::types::Digest;
@@ -34,6 +34,17 @@ pub enum SinkError {
     Refused(String),
 }
 
+impl SinkError {
+    /// Adds a cause to the message.
+    pub(crate) fn because(self, cause: Option<String>) -> Self {
+        match (self, cause) {
+            (Self::Unavailable(what), Some(cause)) => Self::Unavailable(format!("{what}: {cause}")),
+            (Self::Refused(what), Some(cause)) => Self::Refused(format!("{what}: {cause}")),
+            (error, _) => error,
+        }
+    }
+}
+
 /// Derives the events of a block. A block that is inconsistent with its record is a permanent failure for every store.
 pub(crate) fn events(whole: &WholeBlock) -> Result<Vec<Event>, SinkError> {
     let refused = |error| {
@@ -42,10 +53,13 @@ pub(crate) fn events(whole: &WholeBlock) -> Result<Vec<Event>, SinkError> {
     whole.events().map_err(refused)
 }
 
-/// Returns the store's CA file if it exists. Call this for each connection: on Kubernetes, the file may appear after
-/// the first one.
-pub(crate) fn existing_ca_file(file: Option<&Path>) -> Option<&Path> {
-    file.filter(|file| file.exists())
+/// Runs an operation on a store, and abandons it if it takes too long. Abandoning a write is as safe as a crash.
+pub(crate) async fn within<T>(
+    timeout: Duration,
+    operation: impl Future<Output = Result<T, SinkError>>,
+) -> Result<T, SinkError> {
+    let silent = |_| Err(SinkError::Unavailable(format!("the store did not respond within {} s", timeout.as_secs())));
+    tokio::time::timeout(timeout, operation).await.unwrap_or_else(silent)
 }
 
 /// Summary data of a block. A chain's heights and times stay below 2^63.
@@ -164,6 +178,11 @@ pub trait Sink: Send + 'static {
     /// Atomically writes the rows of the blocks after the current position, together with the new position. Returns the
     /// number of rows written.
     fn write(&mut self, rows: Self::Rows, last: Tip) -> impl Future<Output = Result<u64, SinkError>> + Send;
+
+    /// The last error that the client library has retried on its own, which may explain a failed write.
+    fn retried_error(&self) -> Option<String> {
+        None
+    }
 
     /// Performs periodic maintenance, such as dropping old data.
     fn maintain(&mut self) -> impl Future<Output = Result<(), SinkError>> + Send {

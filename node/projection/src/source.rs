@@ -17,6 +17,9 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Timeout for a response, or for the beginning of a stream.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Delay before trying the next node.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -207,5 +210,6 @@ impl Source {
 
 async fn connect(node: &str) -> Result<Channel, String> {
     let endpoint = Endpoint::from_shared(node.to_owned()).map_err(|error| error.to_string())?;
-    endpoint.connect_timeout(CONNECT_TIMEOUT).connect().await.map_err(|error| format!("cannot connect: {error}"))
+    let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT).timeout(REQUEST_TIMEOUT);
+    endpoint.connect().await.map_err(|error| format!("cannot connect: {error}"))
 }

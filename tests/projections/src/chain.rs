@@ -195,6 +195,14 @@ impl Chain {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
 
+    /// Runs a projection that must stop on its own, and returns its log.
+    pub fn failed_projection(&self, arguments: &[&str]) -> String {
+        let log = self.folder.path().join("failed.log");
+        let projection = Process::start(&self.projection_command("127.0.0.1:0", arguments), &log);
+        wait("the projection to stop", || projection.has_ended().then_some(()));
+        std::fs::read_to_string(log).unwrap()
+    }
+
     /// Returns the full node's event log up to `height`.
     pub async fn log(&self, height: u64) -> Log {
         let from = Some(v1::EventPosition { height: 1, index: 0 });

@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use bizra_proto::v1;
+use bizra_test_support::certificates::PrivateCa;
 use bizra_test_support::{Process, free_port, named, wait};
 use prost::Message as _;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
@@ -20,12 +21,16 @@ const CLUSTER: &str = "bizratestsAAAAAAAAAAAA";
 /// The timeout for broker requests. This limit only detects a hang.
 const REQUEST_TIMEOUT: Duration = Duration::from_mins(1);
 
+/// The password of the user `writer` of a secured broker.
+pub const SCRAM_PASSWORD: &str = "ledger";
+
 /// A single broker that is also its own controller.
 pub struct Kafka {
     chain: &'static str,
     host: Ipv4Addr,
     port: u16,
     tls_port: u16,
+    scram_port: u16,
     process: Option<Process>,
     folder: tempfile::TempDir,
 }
@@ -45,7 +50,27 @@ impl Kafka {
 
     /// Like [`Self::start`], but listens on `host`.
     pub fn start_at(host: Ipv4Addr, chain: &'static str) -> Self {
-        let (port, tls_port, controller) = (free_port(), free_port(), free_port());
+        Self::start_with(host, chain, "")
+    }
+
+    /// Starts a broker that recompresses with zstd and enforces ACLs. Its TLS listener requires a certificate from
+    /// `clients`. Only plaintext clients have permissions.
+    pub fn start_secured(chain: &'static str, clients: &PrivateCa) -> Self {
+        let settings = format!(
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+super.users=User:ANONYMOUS
+compression.type=zstd
+listener.name.ssl.ssl.client.auth=required
+ssl.truststore.type=PEM
+ssl.truststore.location={}
+",
+            clients.file().display()
+        );
+        Self::start_with(Ipv4Addr::LOCALHOST, chain, &settings)
+    }
+
+    fn start_with(host: Ipv4Addr, chain: &'static str, more: &str) -> Self {
+        let (port, tls_port, scram_port, controller) = (free_port(), free_port(), free_port(), free_port());
         let folder = tempfile::tempdir().unwrap();
         let own = rcgen::generate_simple_self_signed([host.to_string()]).unwrap();
         std::fs::write(folder.path().join("ca.crt"), own.cert.pem()).unwrap();
@@ -55,13 +80,15 @@ impl Kafka {
             "process.roles=broker,controller
 node.id=1
 controller.quorum.voters=1@127.0.0.1:{controller}
-listeners=PLAINTEXT://{host}:{port},SSL://{host}:{tls_port},CONTROLLER://127.0.0.1:{controller}
-advertised.listeners=PLAINTEXT://{host}:{port},SSL://{host}:{tls_port}
+listeners=PLAINTEXT://{host}:{port},SSL://{host}:{tls_port},SASL_SSL://{host}:{scram_port},CONTROLLER://127.0.0.1:{controller}
+advertised.listeners=PLAINTEXT://{host}:{port},SSL://{host}:{tls_port},SASL_SSL://{host}:{scram_port}
+sasl.enabled.mechanisms=SCRAM-SHA-512
+listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
 ssl.keystore.type=PEM
 ssl.keystore.location={}
 controller.listener.names=CONTROLLER
 inter.broker.listener.name=PLAINTEXT
-listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT
+listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT
 log.dirs={}
 num.network.threads=1
 num.io.threads=2
@@ -71,14 +98,16 @@ transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
 log.cleaner.dedupe.buffer.size=2097152
 auto.create.topics.enable=false
-",
+{more}",
             store.display(),
             folder.path().join("data").display()
         );
-        let mut broker = Self { chain, host, port, tls_port, folder, process: None };
+        let mut broker = Self { chain, host, port, tls_port, scram_port, folder, process: None };
         std::fs::write(broker.settings(), settings).unwrap();
         let mut format = java("kafka.tools.StorageTool");
-        let output = format.args(["format", "-t", CLUSTER, "-c"]).arg(broker.settings()).output().unwrap();
+        let user = format!("SCRAM-SHA-512=[name=writer,password={SCRAM_PASSWORD}]");
+        let output =
+            format.args(["format", "-t", CLUSTER, "--add-scram", &user, "-c"]).arg(broker.settings()).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         broker.resume();
         broker
@@ -107,6 +136,27 @@ auto.create.topics.enable=false
         format!("{}:{}", self.host, self.port)
     }
 
+    /// Returns the address for clients that use TLS.
+    pub fn tls_address(&self) -> String {
+        format!("{}:{}", self.host, self.tls_port)
+    }
+
+    /// Returns the address for clients that use SCRAM over TLS.
+    pub fn scram_address(&self) -> String {
+        format!("{}:{}", self.host, self.scram_port)
+    }
+
+    /// Grants these principals the permissions that the manual lists.
+    pub fn allow_topics(&self, principals: &[&str]) {
+        let mut command = java("org.apache.kafka.tools.AclCommand");
+        command.args(["--bootstrap-server", &self.address(), "--add", "--topic", &self.topic("")]);
+        command.args(["--resource-pattern-type", "prefixed"]);
+        command.args(principals.iter().flat_map(|principal| ["--allow-principal", principal]));
+        let operations = ["Create", "Describe", "Read", "Write"].map(|operation| ["--operation", operation]);
+        let output = command.args(operations.concat()).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+
     /// Writes a client properties file and returns its path.
     pub fn client(&self) -> PathBuf {
         let path = self.folder.path().join("client.properties");
@@ -121,7 +171,7 @@ auto.create.topics.enable=false
 
     /// Returns the properties of a TLS client that reads the CA certificate from the path `ca`.
     pub fn tls_settings(&self, ca: &str) -> String {
-        let address = format!("{}:{}", self.host, self.tls_port);
+        let address = self.tls_address();
         format!("bootstrap.servers={address}\r\nsecurity.protocol=ssl\r\nssl.ca.location={ca}\r\n")
     }
 

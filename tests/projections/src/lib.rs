@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod chain;
+mod health;
 mod kafka;
 mod postgres;
 mod servers;
@@ -12,9 +13,10 @@ use std::process::Command;
 use bizra_test_support::named;
 
 pub use chain::{Chain, Log, wait_for_write};
-pub use kafka::Kafka;
-pub use postgres::{PASSWORD, Postgres};
-pub use servers::{OpenSearch, Server, cassandra, mongodb, redis};
+pub use health::{wait_for_cause, wait_for_lag};
+pub use kafka::{Kafka, SCRAM_PASSWORD};
+pub use postgres::{PASSWORD, Postgres, is_root};
+pub use servers::{OpenSearch, Server, cassandra, mongodb, redis, redis_with};
 
 /// Returns how often a test kills projections: the value of `BIZRA_KILLS`, or `usual` if it is unset.
 pub fn kills(usual: u64) -> u64 {

@@ -123,12 +123,18 @@ impl Postgres {
         self.folder.path().join("ca.crt")
     }
 
+    /// Returns the port.
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
     /// Returns the connection URL.
     pub fn url(&self) -> String {
         format!("postgres://bizra:{PASSWORD}@{}:{}/postgres", self.address, self.port)
     }
 }
 
-fn is_root() -> bool {
+/// True if the tests run as root, which PostgreSQL and its pooler refuse.
+pub fn is_root() -> bool {
     std::fs::metadata("/proc/self").is_ok_and(|about| std::os::unix::fs::MetadataExt::uid(&about) == 0)
 }

@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use bizra_test_support::certificates::PrivateCa;
 use bizra_test_support::{Process, free_port, named, wait};
 
 use crate::kill;
@@ -55,21 +56,38 @@ impl Server {
     }
 }
 
-/// Starts Redis with append-only persistence.
-pub fn redis() -> Server {
+/// Starts Redis with append-only persistence. With a CA, it requires mutual TLS and has a certificate for `localhost`.
+pub fn redis(ca: Option<&PrivateCa>) -> Server {
+    redis_with(|command, port| {
+        let Some(ca) = ca else {
+            command.args(["--port", port]);
+            return;
+        };
+        let own = ca.issue("localhost");
+        command.args(["--port", "0", "--tls-port", port, "--tls-ca-cert-file"]).arg(ca.file());
+        command.arg("--tls-cert-file").arg(own.certificate).arg("--tls-key-file").arg(own.key);
+    })
+}
+
+/// Starts Redis with the arguments that `listen` adds for a port.
+pub fn redis_with(listen: impl FnOnce(&mut Command, &str)) -> Server {
     let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
     let mut command = Command::new(named("BIZRA_EDGE_BIN").join("redis-server"));
-    command.args(["--bind", "127.0.0.1", "--port", &port.to_string(), "--appendonly", "yes", "--save", "", "--dir"]);
-    command.arg(folder.path());
+    command.args(["--bind", "127.0.0.1", "--appendonly", "yes", "--save", "", "--dir"]).arg(folder.path());
+    listen(&mut command, &port.to_string());
     Server::start(folder, port, command)
 }
 
-/// Starts MongoDB without replication.
-pub fn mongodb() -> Server {
+/// Starts MongoDB without replication. With a CA, it requires mutual TLS and has a certificate for `localhost`.
+pub fn mongodb(ca: Option<&PrivateCa>) -> Server {
     let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
     let mut command = Command::new(named("BIZRA_MONGODB").join("mongod"));
     command.args(["--bind_ip", "127.0.0.1", "--port", &port.to_string(), "--wiredTigerCacheSizeGB", "0.25"]);
     command.arg("--unixSocketPrefix").arg(folder.path()).arg("--dbpath").arg(folder.path());
+    if let Some(ca) = ca {
+        command.args(["--tlsMode", "requireTLS", "--tlsCAFile"]).arg(ca.file());
+        command.arg("--tlsCertificateKeyFile").arg(ca.issue("localhost").combined);
+    }
     Server::start(folder, port, command)
 }
 
@@ -107,8 +125,17 @@ const OPENS: [&str; 19] = [
     "jdk.management/com.sun.management.internal",
 ];
 
-/// Starts a single Cassandra node with minimal resources.
-pub fn cassandra() -> Server {
+/// Starts a single Cassandra node with minimal resources. With a CA, it also accepts mutual TLS, and has a certificate
+/// for `localhost`.
+pub fn cassandra(ca: Option<&PrivateCa>) -> Server {
+    let tls = ca.map(|ca| {
+        format!(
+            "client_encryption_options: {{enabled: true, optional: true, require_client_auth: true, keystore: {}, truststore: {},
+  ssl_context_factory: {{class_name: org.apache.cassandra.security.PEMBasedSslContextFactory}}}}",
+            ca.issue("localhost").combined.display(),
+            ca.file().display()
+        )
+    });
     let (folder, port, storage, jmx) = (tempfile::tempdir().unwrap(), free_port(), free_port(), free_port());
     let path = folder.path().display().to_string();
     let settings = format!(
@@ -141,7 +168,8 @@ key_cache_size: 4MiB
 counter_cache_size: 0MiB
 auto_snapshot: false
 allocate_tokens_for_local_replication_factor: 1
-"
+{}",
+        tls.unwrap_or_default()
     );
     std::fs::write(folder.path().join("cassandra.yaml"), settings).unwrap();
     let log = "<configuration><appender name=\"out\" class=\"ch.qos.logback.core.ConsoleAppender\"><encoder><pattern>%level %msg%n</pattern></encoder></appender>

@@ -6,13 +6,12 @@
 //! one processes every event exactly once.
 
 mod records;
+mod settings;
 
-use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use bizra_ledger::events::WholeBlock;
-use bizra_proto::text;
 use bizra_proto::v1::TopicProgress;
 use bizra_simplex::types::Digest;
 use prost::Message as _;
@@ -26,6 +25,7 @@ use rdkafka::{ClientConfig, ClientContext, Offset, TopicPartitionList};
 
 use crate::sink::{Position, Sink, SinkError, Tip};
 use records::{Record, Records, progress_record, records};
+pub use settings::KafkaSettings;
 
 /// Partitions of the transactions topic. This must never change, because it determines each sender's partition.
 const PARTITIONS: i32 = 12;
@@ -58,7 +58,7 @@ const FIXED_SETTINGS: [(&str, &str); 4] = [
 /// Connection settings for the brokers, and the chain that their topics must contain.
 #[derive(Clone, Debug)]
 pub struct Kafka {
-    config: ClientConfig,
+    settings: KafkaSettings,
     topics: Topics,
     chain_id: String,
     genesis_hash: Digest,
@@ -72,18 +72,50 @@ struct Topics {
     progress: String,
 }
 
-/// Records the first delivery failure.
+/// Errors that librdkafka reports in the background.
+#[derive(Debug, Default)]
+struct Errors {
+    /// The first record that was not delivered.
+    delivery: Option<KafkaError>,
+    /// Why the last connection failed. A request that waits for a connection reports only a transport failure.
+    connection: Option<(KafkaError, String)>,
+}
+
+/// Collects the [`Errors`] of a producer.
 #[derive(Clone, Debug, Default)]
-struct DeliveryFailure(Arc<Mutex<Option<KafkaError>>>);
+struct Context(Arc<Mutex<Errors>>);
 
-impl ClientContext for DeliveryFailure {}
+impl Context {
+    fn errors(&self) -> MutexGuard<'_, Errors> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 
-impl ProducerContext for DeliveryFailure {
+    /// Replaces the error of a request by that of the connection, if there is one.
+    fn explain(&self, error: KafkaError) -> SinkError {
+        match self.errors().connection.take() {
+            Some((error, reason)) => SinkError::from(error).because(Some(reason)),
+            None => error.into(),
+        }
+    }
+}
+
+impl ClientContext for Context {
+    fn error(&self, error: KafkaError, reason: &str) {
+        // This one follows the errors that explain it.
+        if error.rdkafka_error_code() != Some(RDKafkaErrorCode::AllBrokersDown) {
+            self.errors().connection = Some((error, reason.to_owned()));
+        }
+    }
+}
+
+impl ProducerContext for Context {
     type DeliveryOpaque = ();
 
     fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
-        if let Err((error, _)) = result {
-            self.0.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_with(|| error.clone());
+        let mut errors = self.errors();
+        match result {
+            Ok(_) => errors.connection = None,
+            Err((error, _)) => drop(errors.delivery.get_or_insert_with(|| error.clone())),
         }
     }
 }
@@ -102,6 +134,7 @@ impl From<KafkaError> for SinkError {
             // Omit the value: it may be a password under a misspelled name.
             KafkaError::ClientConfig(_, what, name, _) => Self::Refused(format!("invalid setting `{name}`: {what}")),
             KafkaError::ClientCreation(why) => Self::Refused(format!("invalid Kafka client settings: {why}")),
+            KafkaError::AdminOp(code) if refused.contains(code) => Self::Refused(format!("Kafka error: {code}")),
             _ if error.rdkafka_error_code().is_some_and(|code| refused.contains(&code)) => {
                 Self::Refused(format!("Kafka error: {error}"))
             }
@@ -110,46 +143,19 @@ impl From<KafkaError> for SinkError {
     }
 }
 
-/// Parses Kafka client settings in the format of `client.properties`.
-fn read_properties(text: &str) -> Result<Vec<(&str, &str)>, String> {
-    let lines = text.lines().map(str::trim);
-    let settings = lines.filter(|line| !line.is_empty() && !line.starts_with(['#', '!']));
-    settings
-        .map(|line| {
-            let (name, value) = line.split_once('=').ok_or_else(|| {
-                // Do not repeat the line: it may be part of a password.
-                format!("a line with {} characters has no `=`; write `name=value`", line.chars().count())
-            })?;
-            Ok((name.trim(), value.trim()))
-        })
-        .collect()
-}
-
 impl Kafka {
-    /// Configures the client from a properties file.
-    pub fn new(properties: &Path, chain_id: &str, genesis_hash: Digest) -> Result<Self, String> {
-        let wrong = |what: &dyn std::fmt::Display| format!("{}: {what}", properties.display());
-        let text = text::read(properties).map_err(|error| wrong(&error))?;
-        let mut config = ClientConfig::new();
-        // By default, librdkafka looks for the system's CA certificates at the path of the machine that built it.
-        config.set("client.id", "bizra-projection").set("ssl.ca.location", "probe");
-        for (name, value) in read_properties(&text).map_err(|error| wrong(&error))? {
-            config.set(name, value);
-        }
-        if config.get("bootstrap.servers").is_none() {
-            return Err(wrong(&"`bootstrap.servers` is not set; for example, add `bootstrap.servers=kafka-0:9092`"));
-        }
+    /// Configures the client.
+    pub fn new(settings: KafkaSettings, chain_id: &str, genesis_hash: Digest) -> Self {
         let topic = |name: &str| format!("bizra.{chain_id}.{name}");
         let topics =
             Topics { blocks: topic("blocks"), transactions: topic("transactions"), progress: topic("progress") };
-        Ok(Self { config, topics, chain_id: chain_id.to_owned(), genesis_hash })
+        Self { settings, topics, chain_id: chain_id.to_owned(), genesis_hash }
     }
 
     /// Creates any missing topics and reads the current position.
     pub async fn open(&self) -> Result<KafkaSink, SinkError> {
-        self.create_topics().await?;
-        let position = tokio::task::block_in_place(|| self.position())?;
-        let mut config = self.config.clone();
+        let common = self.settings.config()?;
+        let mut config = common.clone();
         for (name, value) in DEFAULT_SETTINGS {
             if config.get(name).is_none() {
                 config.set(name, value);
@@ -158,19 +164,23 @@ impl Kafka {
         for (name, value) in FIXED_SETTINGS {
             config.set(name, value);
         }
-        let failure = DeliveryFailure::default();
-        let producer = config.create_with_context(failure.clone())?;
+        let context = Context::default();
+        let producer: ThreadedProducer<Context> = config.create_with_context(context.clone())?;
+        let metadata = tokio::task::block_in_place(|| producer.client().fetch_metadata(None, REQUEST_TIMEOUT));
+        let metadata = metadata.map_err(|error| context.explain(error))?;
+        let existing: Vec<String> = metadata.topics().iter().map(|topic| topic.name().to_owned()).collect();
+        let brokers = metadata.brokers().len();
+        drop(metadata);
+        self.create_topics(&common, &existing, brokers).await?;
+        let position = tokio::task::block_in_place(|| self.position(common))?;
         let (chain_id, genesis_hash) = (self.chain_id.clone(), self.genesis_hash);
-        Ok(KafkaSink { producer, failure, topics: self.topics.clone(), chain_id, genesis_hash, position })
+        Ok(KafkaSink { producer, context, topics: self.topics.clone(), chain_id, genesis_hash, position })
     }
 
-    async fn create_topics(&self) -> Result<(), SinkError> {
-        let admin: AdminClient<DefaultClientContext> = self.config.create()?;
-        let metadata = tokio::task::block_in_place(|| admin.inner().fetch_metadata(None, REQUEST_TIMEOUT))?;
-        let exists = |name: &str| metadata.topics().iter().any(|topic| topic.name() == name);
+    async fn create_topics(&self, config: &ClientConfig, existing: &[String], brokers: usize) -> Result<(), SinkError> {
+        let exists = |name: &str| existing.iter().any(|topic| topic == name);
         // With three replicas, one broker may be down and acknowledged records are still on two.
-        let replicas =
-            i32::try_from(metadata.brokers().len()).map_or(REPLICAS_MAX, |brokers| brokers.clamp(1, REPLICAS_MAX));
+        let replicas = i32::try_from(brokers).map_or(REPLICAS_MAX, |brokers| brokers.clamp(1, REPLICAS_MAX));
         let safe = if replicas > 2 { "2" } else { "1" };
         let topic = |name, partitions| {
             NewTopic::new(name, partitions, TopicReplication::Fixed(replicas)).set("min.insync.replicas", safe)
@@ -187,6 +197,7 @@ impl Kafka {
         if missing.is_empty() {
             return Ok(());
         }
+        let admin: AdminClient<DefaultClientContext> = config.create()?;
         let options = AdminOptions::new().operation_timeout(Some(REQUEST_TIMEOUT));
         for made in admin.create_topics(missing, &options).await? {
             match made {
@@ -205,8 +216,7 @@ impl Kafka {
     }
 
     /// Reads the position from the last record of the progress topic.
-    fn position(&self) -> Result<Position, SinkError> {
-        let mut config = self.config.clone();
+    fn position(&self, mut config: ClientConfig) -> Result<Position, SinkError> {
         config.set("group.id", "bizra-projection").set("enable.auto.commit", "false");
         let consumer: BaseConsumer = config.create()?;
         let topic = &self.topics.progress;
@@ -217,7 +227,11 @@ impl Kafka {
         let mut place = TopicPartitionList::new();
         place.add_partition_offset(topic, 0, Offset::Offset(end - 1))?;
         consumer.assign(&place)?;
-        let message = consumer.poll(REQUEST_TIMEOUT);
+        // librdkafka requires a group and looks up its coordinator, but the user needs no permission for it.
+        let group_denied = KafkaError::MessageConsumption(RDKafkaErrorCode::GroupAuthorizationFailed);
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        let message = std::iter::from_fn(|| consumer.poll(deadline.checked_duration_since(Instant::now())?))
+            .find(|polled| polled.as_ref().err() != Some(&group_denied));
         let message = message.ok_or_else(|| SinkError::Unavailable(format!("cannot read the end of {topic}")))??;
         let unknown = || {
             SinkError::Refused(format!(
@@ -239,8 +253,8 @@ impl Kafka {
 
 /// An open Kafka store.
 pub struct KafkaSink {
-    producer: ThreadedProducer<DeliveryFailure>,
-    failure: DeliveryFailure,
+    producer: ThreadedProducer<Context>,
+    context: Context,
     topics: Topics,
     chain_id: String,
     genesis_hash: Digest,
@@ -265,7 +279,7 @@ impl KafkaSink {
         while self.producer.in_flight_count() > 0 {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        let failure = self.failure.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let failure = self.context.errors().delivery.take();
         failure.map_or(Ok(()), |error| Err(error.into()))
     }
 }
@@ -279,6 +293,10 @@ impl Sink for KafkaSink {
 
     fn rows(chain_id: &str, blocks: &[WholeBlock]) -> Result<Vec<Records>, SinkError> {
         blocks.iter().map(|whole| records(whole, chain_id)).collect()
+    }
+
+    fn retried_error(&self) -> Option<String> {
+        self.context.errors().connection.take().map(|(_, reason)| reason)
     }
 
     async fn write(&mut self, rows: Vec<Records>, last: Tip) -> Result<u64, SinkError> {
@@ -300,18 +318,5 @@ impl Sink for KafkaSink {
         self.send(&self.topics.progress, progress_record(&progress, &last, &self.chain_id)).await?;
         self.position = last.into();
         Ok(written)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn properties_have_comments_and_spaces() {
-        let text = "# brokers\r\nbootstrap.servers = kafka-0:9092,kafka-1:9092\r\n\r\n! sasl\nsasl.password=a=b \n";
-        let read = read_properties(text);
-        assert_eq!(read, Ok(vec![("bootstrap.servers", "kafka-0:9092,kafka-1:9092"), ("sasl.password", "a=b")]));
-        assert!(read_properties("secret").is_err_and(|error| !error.contains("secret")));
     }
 }

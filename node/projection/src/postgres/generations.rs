@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use bizra_proto::ceremony::decode_hex;
-use tokio_postgres::{Client, Transaction};
+use tokio_postgres::Transaction;
 
+use super::connection::Connection;
 use super::number::Number;
 use super::{Generation, Postgres, PostgresSink, rows};
 use crate::sink::SinkError;
 
 /// The advisory lock that must be held to create, replace or drop tables.
-const LOCK: &str = "SELECT pg_advisory_lock(hashtext('bizra-projection'))";
-const UNLOCK: &str = "SELECT pg_advisory_unlock(hashtext('bizra-projection'))";
+const LOCK: &str = "SELECT pg_advisory_xact_lock(hashtext('bizra-projection'))";
 
 const SCHEMA: &str = include_str!("schema.sql");
 
@@ -39,23 +39,22 @@ const VIEWS: [&str; 10] = [
 impl Postgres {
     /// Opens a generation of tables, and creates it if it does not exist.
     pub async fn open(&self, generation: Generation) -> Result<PostgresSink, SinkError> {
-        let mut client = self.connect().await?;
-        client.batch_execute(LOCK).await?;
-        client
+        let mut connection = Connection::open(&self.settings).await?;
+        let transaction = connection.begin("bizra").await?;
+        transaction.batch_execute(LOCK).await?;
+        transaction
             .batch_execute(
-                "SET client_min_messages = warning;
-                 CREATE SCHEMA IF NOT EXISTS bizra;
+                "CREATE SCHEMA IF NOT EXISTS bizra;
                  CREATE TABLE IF NOT EXISTS bizra.generations (one boolean PRIMARY KEY DEFAULT true CHECK (one), current integer NOT NULL)",
             )
             .await?;
-        let current = current(&client).await?;
+        let current = current(&transaction).await?;
         let number = match generation {
             Generation::Current => current.unwrap_or(1),
             Generation::Next => current.unwrap_or(0) + 1,
         };
         let schema = schema(number);
-        let is_new = client.query_one("SELECT to_regnamespace($1) IS NULL", &[&schema]).await?.get(0);
-        let transaction = client.transaction().await?;
+        let is_new = transaction.query_one("SELECT to_regnamespace($1) IS NULL", &[&schema]).await?.get(0);
         // Do not wait for a long-running reader, because other readers would queue behind this lock. The caller
         // retries.
         transaction.batch_execute("SET LOCAL lock_timeout = '1s'").await?;
@@ -72,10 +71,8 @@ impl Postgres {
             switch_views(&transaction, number).await?;
         }
         transaction.commit().await?;
-        client.batch_execute(UNLOCK).await?;
-        client.batch_execute(&format!("SET search_path = {schema}")).await?;
         let is_current = generation == Generation::Current;
-        PostgresSink::new(client, number, is_current, self.genesis_hash, self.keep_bytes).await
+        PostgresSink::new(connection, number, is_current, self.genesis_hash, self.keep_bytes).await
     }
 
     async fn put_genesis(&self, transaction: &Transaction<'_>) -> Result<(), SinkError> {
@@ -83,15 +80,16 @@ impl Postgres {
         let (hash, time) = (self.genesis_hash.0.as_slice(), rows::time(genesis.time_milliseconds.cast_signed()));
         let watermark = "INSERT INTO watermark (chain_id, genesis_hash, height, block_time) VALUES ($1, $2, 0, $3)";
         transaction.execute(watermark, &[&genesis.chain_id, &hash, &time]).await?;
-        let account = "INSERT INTO accounts (address, balance, nonce, staked, updated_height) VALUES ($1, $2, 0, $3, 0)
+        let staked = "INSERT INTO accounts (address, balance, nonce, staked, updated_height) VALUES ($1, 0, 0, $2, 0)
              ON CONFLICT (address) DO UPDATE SET staked = EXCLUDED.staked";
-        let account = transaction.prepare(account).await?;
         // Parsing the genesis has already validated addresses and amounts.
         let of = |text: &str| decode_hex::<32>(text).map(|bytes| bytes.to_vec()).unwrap_or_default();
         let amount = |amount: Option<u64>| amount.unwrap_or_default().cast_signed();
-        for entry in &genesis.accounts {
-            transaction.execute(&account, &[&of(&entry.address), &amount(entry.balance()), &0_i64]).await?;
-        }
+        let funded = genesis.accounts.iter().map(|entry| (of(&entry.address), amount(entry.balance())));
+        let (addresses, balances): (Vec<_>, Vec<_>) = funded.unzip();
+        let funded = "INSERT INTO accounts (address, balance, nonce, staked, updated_height)
+             SELECT *, 0, 0, 0 FROM unnest($1::bytea[], $2::bigint[])";
+        transaction.execute(funded, &[&addresses, &balances]).await?;
         let power: i64 = genesis.validators.iter().map(|validator| amount(validator.power())).sum();
         let epoch = "INSERT INTO epochs (epoch, chosen_height, validators_hash, total_power) VALUES (0, 0, '', $1)";
         transaction.execute(epoch, &[&power]).await?;
@@ -100,7 +98,7 @@ impl Postgres {
             let owner = validator.owner(key).unwrap_or_default().to_vec();
             let key = key.to_vec();
             if amount(validator.stake()) > 0 {
-                transaction.execute(&account, &[&owner, &0_i64, &amount(validator.stake())]).await?;
+                transaction.execute(staked, &[&owner, &amount(validator.stake())]).await?;
             }
             let registered = "INSERT INTO validators (owner, name, consensus_key, status, updated_height) VALUES ($1, $2, $3, 'Active', 0)";
             transaction.execute(registered, &[&owner, &validator.name, &key]).await?;
@@ -140,13 +138,13 @@ pub(super) async fn put_parameters(
     Ok(())
 }
 
-fn schema(generation: i32) -> String {
+pub(super) fn schema(generation: i32) -> String {
     format!("bizra_{generation}")
 }
 
 /// The generation that readers see.
-pub(super) async fn current(client: &impl tokio_postgres::GenericClient) -> Result<Option<i32>, SinkError> {
-    Ok(client.query_opt("SELECT current FROM bizra.generations", &[]).await?.map(|row| row.get(0)))
+pub(super) async fn current(transaction: &Transaction<'_>) -> Result<Option<i32>, SinkError> {
+    Ok(transaction.query_opt("SELECT current FROM bizra.generations", &[]).await?.map(|row| row.get(0)))
 }
 
 /// Points the views at a generation. The change takes effect when the transaction commits.
@@ -162,50 +160,56 @@ async fn switch_views(transaction: &Transaction<'_>, number: i32) -> Result<(), 
     Ok(())
 }
 
-/// Switches the views to this generation, unless readers would see fewer blocks than before. The lock timeout is short
-/// because a reader locks several views in its own order, so waiting longer could deadlock.
-async fn try_switch_views(client: &mut Client, number: i32, before: Option<i32>) -> Result<bool, SinkError> {
-    let transaction = client.transaction().await?;
-    transaction.batch_execute("SET LOCAL lock_timeout = '200ms'").await?;
-    if let Some(before) = before {
+/// The result of an attempt to switch the views.
+enum Switch {
+    /// Readers would see fewer blocks than before.
+    Behind,
+    Done {
+        replaced: Option<i32>,
+    },
+}
+
+/// Switches the views to this generation. The lock timeout is short because a reader locks several views in its own
+/// order, so waiting longer could deadlock.
+async fn try_switch_views(connection: &mut Connection, number: i32) -> Result<Switch, SinkError> {
+    let transaction = connection.begin("bizra").await?;
+    transaction.batch_execute(&format!("{LOCK}; SET LOCAL lock_timeout = '200ms'")).await?;
+    let replaced = current(&transaction).await?.filter(|before| *before != number);
+    if let Some(replaced) = replaced {
         // The lock blocks the old generation's writer, which then detects that it was replaced.
-        let (old, new) = (schema(before), schema(number));
+        let (old, new) = (schema(replaced), schema(number));
         let sql =
             format!("SELECT old.height <= new.height FROM {old}.watermark old, {new}.watermark new FOR UPDATE OF old");
         if !transaction.query_one(&sql, &[]).await?.get::<_, bool>(0) {
-            return Ok(false);
+            return Ok(Switch::Behind);
         }
     }
     switch_views(&transaction, number).await?;
     transaction.commit().await?;
-    Ok(true)
+    Ok(Switch::Done { replaced })
 }
 
 /// Switches the views to this generation and drops the previous one. Returns false if the previous one is ahead.
-pub(super) async fn publish(client: &mut Client, number: i32) -> Result<bool, SinkError> {
-    client.batch_execute(LOCK).await?;
-    let before = current(client).await?.filter(|before| *before != number);
+pub(super) async fn publish(connection: &mut Connection, number: i32) -> Result<bool, SinkError> {
     let mut attempts = 0;
-    let switched = loop {
-        match try_switch_views(client, number, before).await {
-            Ok(switched) => break switched,
+    loop {
+        match try_switch_views(connection, number).await {
+            Ok(Switch::Behind) => return Ok(false),
+            Ok(Switch::Done { replaced: None }) => return Ok(true),
+            Ok(Switch::Done { replaced: Some(old) }) => return drop_generation(connection, old).await.map(|()| true),
             Err(error) if attempts == SWITCH_ATTEMPTS_MAX => return Err(error),
             Err(_) => attempts += 1,
         }
         tokio::time::sleep(SWITCH_RETRY_DELAY).await;
-    };
-    if let Some(before) = before.filter(|_| switched) {
-        drop_generation(client, before).await?;
     }
-    client.batch_execute(UNLOCK).await?;
-    Ok(switched)
 }
 
 /// Drops a generation table by table. Dropping all at once would need more locks than a server has by default.
-async fn drop_generation(client: &Client, number: i32) -> Result<(), SinkError> {
+async fn drop_generation(Connection { client, .. }: &Connection, number: i32) -> Result<(), SinkError> {
     let schema = schema(number);
     let partitions = "SELECT relname::text FROM pg_class WHERE relispartition AND relkind = 'r' AND relnamespace = to_regnamespace($1)";
-    for row in client.query(partitions, &[&schema]).await? {
+    // Outside a transaction, only an unnamed statement is safe behind a pooler.
+    for row in client.query_typed(partitions, &[(&schema, tokio_postgres::types::Type::TEXT)]).await? {
         let partition: String = row.get(0);
         client.batch_execute(&format!("DROP TABLE {schema}.{partition}")).await?;
     }

@@ -1,15 +1,17 @@
 //! The `History` gRPC service, which nodes query for an account's transactions.
 
-use std::sync::Arc;
+use std::time::Duration;
 
 use bizra_proto::v1;
 use bizra_proto::v1::history_server::{History, HistoryServer};
 use tokio::sync::Mutex;
-use tokio_postgres::{Client, Row};
+use tokio_postgres::Row;
+use tokio_postgres::types::Type;
 use tonic::{Request, Response, Status};
 
 use super::Postgres;
-use crate::sink::SinkError;
+use super::connection::Connection;
+use crate::sink::{SinkError, within};
 
 /// Maximum number of transactions in a response.
 const TRANSACTIONS_MAX: u32 = 100;
@@ -17,18 +19,19 @@ const TRANSACTIONS_DEFAULT: u32 = 25;
 
 /// Finds the positions with the account's index alone, then reads the other columns only for the returned rows.
 const TRANSACTIONS: &str =
-    "SELECT height, index, id, kind, sender, recipient, amount::text, fee::text, failure, (extract(epoch FROM time) * 1000)::bigint
+    "SELECT height, index, id, kind, sender, recipient, amount::text, fee::text, failure, (extract(epoch FROM time) * 1000)::bigint, memo
      FROM (SELECT height, index FROM bizra.account_transactions WHERE account = $1 AND (height, index) < ($2, $3)
            ORDER BY height DESC, index DESC LIMIT $4) places
      JOIN bizra.transactions USING (height, index) JOIN bizra.blocks USING (height) ORDER BY height DESC, index DESC";
 
-/// Session settings that keep a query from blocking the writer for long.
-const SESSION: &str = "SET default_transaction_read_only = on; SET statement_timeout = '2s'";
+/// The server cancels a query after two seconds, so that it does not block the writer for long.
+const BEGIN: &str = "BEGIN READ ONLY; SET LOCAL statement_timeout = '2s'";
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Serves history queries on a dedicated connection.
 pub struct Reader {
     postgres: Postgres,
-    open: Mutex<Option<Arc<Client>>>,
+    open: Mutex<Option<Connection>>,
 }
 
 impl Postgres {
@@ -39,22 +42,22 @@ impl Postgres {
 }
 
 impl Reader {
-    async fn client(&self) -> Result<Arc<Client>, SinkError> {
-        let mut open = self.open.lock().await;
-        if let Some(client) = open.as_ref().filter(|client| !client.is_closed()) {
-            return Ok(Arc::clone(client));
-        }
-        let client = Arc::new(self.postgres.connect().await?);
-        client.batch_execute(SESSION).await?;
-        *open = Some(Arc::clone(&client));
-        Ok(client)
-    }
-
     async fn read(&self, account: &[u8], before: (i64, i32), limit: u32) -> Result<(Vec<Row>, i64), SinkError> {
-        let client = self.client().await?;
+        let mut open = self.open.lock().await;
+        // The connection is kept only if its transaction ends, which a canceled request does not ensure.
+        let connection = match open.take().filter(|connection| !connection.client.is_closed()) {
+            Some(connection) => connection,
+            None => Connection::open(&self.postgres.settings).await?,
+        };
+        let (client, limit) = (&connection.client, i64::from(limit));
+        let parameters: [(&(dyn tokio_postgres::types::ToSql + Sync), Type); 4] =
+            [(&account, Type::BYTEA), (&before.0, Type::INT8), (&before.1, Type::INT4), (&limit, Type::INT8)];
+        client.batch_execute(BEGIN).await?;
         // Read the height first, so that the response is complete up to that height.
-        let height = client.query_one("SELECT height FROM bizra.watermark", &[]).await?.get(0);
-        let rows = client.query(TRANSACTIONS, &[&account, &before.0, &before.1, &i64::from(limit)]).await?;
+        let height = client.query_typed_one("SELECT height FROM bizra.watermark", &[]).await?.get(0);
+        let rows = client.query_typed(TRANSACTIONS, &parameters).await?;
+        client.batch_execute("COMMIT").await?;
+        *open = Some(connection);
         Ok((rows, height))
     }
 }
@@ -73,6 +76,7 @@ fn transaction(row: &Row) -> v1::AccountTransaction {
         fee: number(7).unwrap_or_default(),
         failure: row.get::<_, Option<String>>(8).unwrap_or_default(),
         time_milliseconds: row.get::<_, i64>(9).cast_unsigned(),
+        memo: bytes(10),
     }
 }
 
@@ -89,7 +93,7 @@ impl History for Reader {
             (height, i32::try_from(before.index).unwrap_or(i32::MAX))
         });
         // Fetch one extra row to find out whether there is another page.
-        let read = self.read(&account, before, limit + 1).await;
+        let read = within(TIMEOUT, self.read(&account, before, limit + 1)).await;
         let (rows, height) = read.map_err(|error| Status::unavailable(error.to_string()))?;
         let transactions = rows.iter().take(limit as usize).map(transaction).collect();
         let has_more = rows.len() > limit as usize;

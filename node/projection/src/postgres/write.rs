@@ -5,12 +5,13 @@ use std::pin::pin;
 
 use bizra_ledger::events::{EventData, WholeBlock};
 use bizra_simplex::types::Digest;
+use tokio_postgres::Transaction;
 use tokio_postgres::binary_copy::BinaryCopyInWriter;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{Client, Transaction};
 
-use super::generations::{self, put_parameters};
+use super::connection::Connection;
+use super::generations::{self, put_parameters, schema};
 use super::number::Number;
 use super::rows::{RareUpdate, Rows, time};
 use crate::sink::{Position, Sample, Sink, SinkError, Tip};
@@ -23,7 +24,7 @@ const SAMPLES_MAX: usize = 16;
 
 /// An open PostgreSQL store.
 pub struct PostgresSink {
-    client: Client,
+    connection: Connection,
     generation: i32,
     is_current: bool,
     position: Position,
@@ -50,14 +51,15 @@ macro_rules! copy {
 
 impl PostgresSink {
     pub(super) async fn new(
-        client: Client,
+        mut connection: Connection,
         generation: i32,
         is_current: bool,
         genesis_hash: Digest,
         keep_bytes: Option<i64>,
     ) -> Result<Self, SinkError> {
-        client.batch_execute("SET synchronous_commit = off").await?;
-        let row = client.query_one("SELECT height, block_hash, genesis_hash FROM watermark", &[]).await?;
+        let transaction = connection.begin(&schema(generation)).await?;
+        let row = transaction.query_typed_one("SELECT height, block_hash, genesis_hash FROM watermark", &[]).await?;
+        transaction.commit().await?;
         if row.get::<_, &[u8]>(2) != genesis_hash.0 {
             let what = "the database contains another chain; use a different database, or drop the schemas `bizra` and `bizra_<number>`";
             return Err(SinkError::Refused(what.to_owned()));
@@ -65,31 +67,41 @@ impl PostgresSink {
         let hash = row.get::<_, Option<&[u8]>>(1).and_then(|hash| hash.try_into().ok()).map(Digest);
         let position = Position { height: row.get::<_, i64>(0).cast_unsigned(), hash };
         let (partitions, touched) = (BTreeSet::new(), Vec::new());
-        Ok(Self { client, generation, is_current, position, partitions, keep_bytes, touched })
+        Ok(Self { connection, generation, is_current, position, partitions, keep_bytes, touched })
     }
 
     /// Switches readers to the rebuilt tables. Returns false if the current tables have more blocks.
     pub async fn publish(mut self) -> Result<bool, SinkError> {
-        generations::publish(&mut self.client, self.generation).await
+        generations::publish(&mut self.connection, self.generation).await
     }
 
-    /// Creates the partitions for these heights and the following partition, so that readers do not wait for its
-    /// creation at the boundary.
+    async fn begin(&mut self) -> Result<Transaction<'_>, SinkError> {
+        self.connection.begin(&schema(self.generation)).await
+    }
+
+    /// Creates the partitions for these heights and the following partition. Attaching a table, unlike creating it as a
+    /// partition, neither waits for readers nor blocks them.
     async fn partition(&mut self, first: i64, last: i64) -> Result<(), SinkError> {
         for number in partition(first)..=partition(last) + 1 {
             if self.partitions.contains(&number) {
                 continue;
             }
             let (from, to) = (number * PARTITION_BLOCKS, (number + 1) * PARTITION_BLOCKS);
+            let transaction = self.begin().await?;
+            // If two sessions create a table concurrently, one fails.
+            let lock = "SELECT pg_advisory_xact_lock(hashtext('bizra-partitions'), hashtext(current_schema()))";
+            transaction.batch_execute(lock).await?;
             for table in ["transactions", "account_transactions"] {
-                // If two sessions create a table concurrently, one fails, even with `IF NOT EXISTS`. This lock blocks
-                // no reader.
-                let sql = format!(
-                    "SELECT pg_advisory_xact_lock(hashtext('bizra-partitions'), hashtext(current_schema()));
-                     CREATE TABLE IF NOT EXISTS {table}_{number} PARTITION OF {table} FOR VALUES FROM ({from}) TO ({to})"
-                );
-                self.client.batch_execute(&sql).await?;
+                let name = format!("{table}_{number}");
+                if transaction.query_one("SELECT to_regclass($1) IS NULL", &[&name]).await?.get(0) {
+                    let sql = format!(
+                        "CREATE TABLE {name} (LIKE {table} INCLUDING ALL);
+                         ALTER TABLE {table} ATTACH PARTITION {name} FOR VALUES FROM ({from}) TO ({to})"
+                    );
+                    transaction.batch_execute(&sql).await?;
+                }
             }
+            transaction.commit().await?;
             self.partitions.insert(number);
         }
         Ok(())
@@ -110,7 +122,9 @@ impl Sink for PostgresSink {
     async fn write(&mut self, rows: Rows, last: Tip) -> Result<u64, SinkError> {
         let height = last.height.cast_signed();
         self.partition(rows.blocks.first().map_or(height, |first| first.height), height).await?;
-        let transaction = self.client.transaction().await?;
+        let transaction = self.connection.begin(&schema(self.generation)).await?;
+        // A commit that a crash loses is written again.
+        transaction.batch_execute("SET LOCAL synchronous_commit = off").await?;
         let advance = "UPDATE watermark SET height = $1, block_hash = $2, block_time = $3, updated_at = now()
              WHERE height = $4 AND block_hash IS NOT DISTINCT FROM $5";
         let (before, at) = (self.position, time(last.time_milliseconds.cast_signed()));
@@ -167,32 +181,39 @@ impl Sink for PostgresSink {
     /// Marks expired partitions in one round and drops them in the next, so that running queries can finish.
     async fn maintain(&mut self) -> Result<(), SinkError> {
         let Some(keep_bytes) = self.keep_bytes else { return Ok(()) };
-        let oldest: i64 = self.client.query_one("SELECT oldest_height FROM watermark", &[]).await?.get(0);
+        let transaction = self.begin().await?;
+        let oldest: i64 = transaction.query_one("SELECT oldest_height FROM watermark", &[]).await?.get(0);
         let sizes = "SELECT substring(relname FROM '[0-9]+$')::bigint, sum(pg_total_relation_size(oid))::bigint FROM pg_class
              WHERE relispartition AND relkind = 'r' AND relnamespace = current_schema()::regnamespace GROUP BY 1 ORDER BY 1";
         let sizes: Vec<(i64, i64)> =
-            self.client.query(sizes, &[]).await?.iter().map(|row| (row.get(0), row.get(1))).collect();
+            transaction.query(sizes, &[]).await?.iter().map(|row| (row.get(0), row.get(1))).collect();
+        transaction.commit().await?;
         let (dropped, next) = expired(&sizes, keep_bytes, oldest, partition(self.position.height.cast_signed()));
         for number in dropped {
             for table in ["account_transactions", "transactions"] {
-                let sql = format!("SET lock_timeout = '1s'; DROP TABLE IF EXISTS {table}_{number}; RESET lock_timeout");
-                match self.client.batch_execute(&sql).await {
+                let transaction = self.begin().await?;
+                let sql = format!("SET LOCAL lock_timeout = '1s'; DROP TABLE IF EXISTS {table}_{number}");
+                match transaction.batch_execute(&sql).await {
                     // A query is still reading the partition; retry in the next round.
                     Err(error) if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) => return Ok(()),
                     dropped => dropped?,
                 }
+                transaction.commit().await?;
             }
             tracing::info!(before = (number + 1) * PARTITION_BLOCKS, "dropped old transactions");
         }
         if let Some(oldest) = next {
-            self.client.execute("UPDATE watermark SET oldest_height = $1", &[&oldest]).await?;
+            let transaction = self.begin().await?;
+            transaction.execute("UPDATE watermark SET oldest_height = $1", &[&oldest]).await?;
+            transaction.commit().await?;
         }
         Ok(())
     }
 
     async fn sample(&mut self) -> Result<Vec<Sample>, SinkError> {
-        let sql = "SELECT address, balance, nonce FROM accounts WHERE address = ANY($1)";
-        let found = self.client.query(sql, &[&self.touched]).await?;
+        let sql =
+            format!("SELECT address, balance, nonce FROM {}.accounts WHERE address = ANY($1)", schema(self.generation));
+        let found = self.connection.client.query_typed(&sql, &[(&self.touched, Type::BYTEA_ARRAY)]).await?;
         let sample = |row: &tokio_postgres::Row| {
             let address = row.get::<_, &[u8]>(0).try_into().ok()?;
             let (balance, nonce) = (row.get::<_, i64>(1).cast_unsigned(), row.get::<_, i64>(2).cast_unsigned());

@@ -2,9 +2,16 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod browser;
+mod kafka_security;
+mod openapi;
+#[cfg(feature = "all-stores")]
+mod outages;
 mod postgres;
+mod postgres_operations;
 mod released;
 mod retention;
 #[cfg(feature = "all-stores")]
 mod stores;
+#[cfg(feature = "all-stores")]
+mod stores_tls;
 mod topics;

@@ -4,6 +4,7 @@
 use bizra_ledger::events::{BlockRecord, WholeBlock};
 use bizra_projection::postgres::{Generation, Postgres as Store, PostgresSink};
 use bizra_projection::sink::{Sink as _, SinkError, Tip};
+use bizra_projection::tls::TlsFiles;
 use bizra_projections::Postgres;
 use bizra_proto::ceremony::Genesis;
 use bizra_simplex::Block;
@@ -40,7 +41,7 @@ fn store(server: &Postgres) -> Store {
         parameters: bizra_proto::parameters::Parameters::default(),
     };
     let url = format!("{}?sslmode=disable", server.url());
-    Store::new(&url, None, genesis, GENESIS, 4 << 20).unwrap()
+    Store::new(&url, TlsFiles::default(), genesis, GENESIS, 4 << 20).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]

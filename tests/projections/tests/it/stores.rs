@@ -28,6 +28,12 @@ async fn cassandra_session(server: &Server) -> Session {
     SessionBuilder::new().known_node(server.address()).build().await.unwrap()
 }
 
+/// Creates the keyspace `chain`, which the projection expects to exist.
+pub(crate) async fn create_keyspace(server: &Server) {
+    let keyspace = "CREATE KEYSPACE chain WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}";
+    cassandra_session(server).await.query_unpaged(keyspace, &[]).await.unwrap();
+}
+
 /// Asserts that the table has exactly one row for each block in the log.
 async fn compare_cassandra(server: &Server, chain: &Chain, height: i64) {
     let session = cassandra_session(server).await;
@@ -167,9 +173,8 @@ async fn compare_redis(server: &Server, chain: &Chain, height: i64) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Cassandra, MongoDB and Redis; make test-all runs it"]
 async fn cassandra_mongodb_and_redis_match_the_event_log_despite_kills() {
-    let (mut cassandra, mut mongodb, mut redis) = (cassandra(), mongodb(), redis());
-    let replication = "CREATE KEYSPACE chain WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}";
-    cassandra_session(&cassandra).await.query_unpaged(replication, &[]).await.unwrap();
+    let (mut cassandra, mut mongodb, mut redis) = (cassandra(None), mongodb(None), redis(None));
+    create_keyspace(&cassandra).await;
     let chain = Chain::start();
     let stores = [
         ("cassandra", format!("cassandra://{}/chain", cassandra.address())),
