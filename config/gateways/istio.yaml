@@ -1,9 +1,13 @@
 # An Istio ingress gateway in front of demo-api. Per-user rate limits also need Envoy's rate limit service; see Istio's
 # documentation on global rate limiting.
+#
+# The first three objects belong in the namespace of the Network. The last two select the gateway's pods, so they belong
+# in the namespace of those pods. In any other namespace they have no effect, and no token is required.
 apiVersion: networking.istio.io/v1
 kind: Gateway
 metadata:
   name: chain
+  namespace: default
 spec:
   selector:
     istio: ingressgateway
@@ -18,6 +22,7 @@ apiVersion: networking.istio.io/v1
 kind: VirtualService
 metadata:
   name: chain
+  namespace: default
 spec:
   hosts: [chain.example.com]
   gateways: [chain]
@@ -40,6 +45,7 @@ apiVersion: networking.istio.io/v1
 kind: DestinationRule
 metadata:
   name: chain
+  namespace: default
 spec:
   host: demo-api
   trafficPolicy:
@@ -54,6 +60,7 @@ apiVersion: security.istio.io/v1
 kind: RequestAuthentication
 metadata:
   name: chain
+  namespace: istio-system
 spec:
   selector:
     matchLabels:
@@ -63,20 +70,28 @@ spec:
       audiences: [bizra]
       jwksUri: https://id.example.com/.well-known/jwks.json
 ---
-# Without this policy, requests that have no token would be allowed.
+# Without this policy, requests that have no token would be allowed. An ALLOW policy would deny all other hosts of the
+# gateway. The audience is checked here too, because another site's RequestAuthentication may accept the same issuer.
 apiVersion: security.istio.io/v1
 kind: AuthorizationPolicy
 metadata:
   name: chain
+  namespace: istio-system
 spec:
   selector:
     matchLabels:
       istio: ingressgateway
-  action: ALLOW
+  action: DENY
   rules:
     - from:
         - source:
-            requestPrincipals: ["https://id.example.com/*"]
-      to:
+            notRequestPrincipals: ["https://id.example.com/*"]
+      to: &chain
         - operation:
-            hosts: [chain.example.com]
+            hosts: [chain.example.com, "chain.example.com:*"]
+            # Without a port, a DENY rule also matches all TCP traffic. This is the port of the gateway's pods.
+            ports: ["443", "8443"]
+    - when:
+        - key: request.auth.audiences
+          notValues: [bizra]
+      to: *chain

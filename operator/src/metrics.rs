@@ -130,7 +130,7 @@ impl Metrics {
                 IntGaugeVec::new(
                     Opts::new(
                         "bizra_operator_trouble",
-                        "1 while a condition of an object reports a fault: QuorumSafe is false, or Stalled, Degraded or JailedValidator is true.",
+                        "1 while a condition of an object reports a fault: QuorumSafe, GatewayReady or ProjectionsReady is false, or Stalled, Degraded or JailedValidator is true.",
                     ),
                     &["namespace", "kind", "name", "condition", "reason"],
                 )?,

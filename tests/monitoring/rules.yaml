@@ -198,6 +198,23 @@ tests:
           - {labels: '{alertname="BizraProjectionBehind"}', value: 1}
           - {labels: '{alertname="BizraProjectionDiffers"}', value: 1}
 
+  - name: gateways
+    interval: 30s
+    input_series:
+      - {series: 'bizra_operator_leader', values: 1x100}
+      - {series: 'envoy_http_downstream_rq_xx{job="bizra-gateway",namespace="a",network="n",envoy_http_conn_manager_prefix="edge",envoy_response_code_class="2"}', values: 0+90x100}
+      - {series: 'envoy_http_downstream_rq_xx{job="bizra-gateway",namespace="a",network="n",envoy_http_conn_manager_prefix="edge",envoy_response_code_class="5"}', values: 0+1x40 50+10x60}
+      - {series: 'envoy_http_jwt_authn_jwks_fetch_failed{job="bizra-gateway",pod="n-gateway"}', values: 0x10 1x29 2+1x60}
+      - {series: 'envoy_cluster_ratelimit_failure_mode_allowed{job="bizra-gateway",pod="n-gateway"}', values: 0x10 1x29 2+1x60}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 19m, exp_samples: []}
+      - expr: *firing
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="BizraGatewayFailing"}', value: 1}
+          - {labels: '{alertname="BizraGatewayKeysUnavailable"}', value: 1}
+          - {labels: '{alertname="BizraGatewayLimitsUnshared"}', value: 1}
+
   - name: faults that the operator reports
     interval: 30s
     input_series:

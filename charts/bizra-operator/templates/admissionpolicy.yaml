@@ -42,9 +42,12 @@ spec:
         .map(name, string(name.orValue(''))).filter(name, name != '' && !name.matches('^{{ $repository }}$'))
     - name: secrets
       expression: >-
-        (variables.projections.map(projection, string(projection.secret.name)) +
-        [string(variables.spec.?gateway.?tls.?secret.?name.orValue(''))])
-        .filter(name, name != '' && !name.matches('^{{ $secret }}$'))
+        (variables.projections.map(projection, projection.?secret) +
+        variables.projections.map(projection, projection.?caSecret) +
+        variables.projections.map(projection, projection.?certificateSecret) +
+        [variables.spec.?gateway.?tls.?secret, variables.spec.?gateway.?authentication.?caSecret,
+        variables.spec.?gateway.?rateLimit.?redisPasswordSecret, variables.spec.?gateway.?rateLimit.?redisTls.?caSecret])
+        .map(secret, string(secret.?name.orValue(''))).filter(name, name != '' && !name.matches('^{{ $secret }}$'))
     - name: accounts
       expression: >-
         (variables.projections.map(projection, projection.?serviceAccountName) +

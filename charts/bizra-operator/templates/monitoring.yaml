@@ -31,6 +31,31 @@ spec:
           targetLabel: network
 ---
 apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: {{ include "bizra-operator.name" . }}-gateways
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "bizra-operator.monitorLabels" . | nindent 4 }}
+spec:
+  jobLabel: app.kubernetes.io/name
+  namespaceSelector:
+    {{- if .Values.watchNamespaces }}
+    matchNames: {{- toYaml .Values.watchNamespaces | nindent 6 }}
+    {{- else }}
+    any: true
+    {{- end }}
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: bizra-gateway
+  podMetricsEndpoints:
+    - port: monitoring
+      path: /stats/prometheus
+      interval: {{ .Values.metrics.intervalSeconds }}s
+      relabelings:
+        - sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_instance]
+          targetLabel: network
+---
+apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ include "bizra-operator.name" . }}

@@ -17,22 +17,24 @@ spec:
           port: 8080
     {{- end }}
   egress:
-    # The nodes' admin ports.
+    # The nodes' admin ports, and the readiness endpoints of projections.
+    {{- range $name, $port := dict "bizra-node" 7400 "bizra-projection" 7500 }}
     - to:
         - namespaceSelector:
-            {{- if .Values.watchNamespaces }}
+            {{- if $.Values.watchNamespaces }}
             matchExpressions:
               - key: kubernetes.io/metadata.name
                 operator: In
-                values: {{- toYaml .Values.watchNamespaces | nindent 18 }}
+                values: {{- toYaml $.Values.watchNamespaces | nindent 18 }}
             {{- else }} {}
             {{- end }}
           podSelector:
             matchLabels:
-              app.kubernetes.io/name: bizra-node
+              app.kubernetes.io/name: {{ $name }}
       ports:
         - protocol: TCP
-          port: 7400
+          port: {{ $port }}
+    {{- end }}
     # The API server. A pod selector cannot match it, and the chart does not know its address.
     - ports:
         {{- range .Values.networkPolicy.apiServerPorts }}

@@ -29,7 +29,7 @@ pub struct GatewaySpec {
     #[schemars(range(min = 1, max = 100))]
     pub max_replicas: Option<i32>,
 
-    /// Envoy image, version 1.38 or later. Defaults to the image that this operator was tested with.
+    /// Envoy image, version 1.40 or later. Defaults to the image that this operator was tested with.
     #[serde(default)]
     pub image: ImageSpec,
 
@@ -71,13 +71,29 @@ pub struct AuthenticationSpec {
     /// Issuer that a token must name in its `iss` claim.
     #[schemars(length(min = 1, max = 512))]
     pub issuer: String,
-    /// Accepted audiences. A token must name one of them in its `aud` claim.
+    /// Accepted audiences. A token must name one of them in its `aud` claim, or in `audienceClaim`.
     #[schemars(length(min = 1, max = 16), inner(length(min = 1, max = 256)))]
     pub audiences: Vec<String>,
     /// URL of the issuer's public keys: the `jwks_uri` of its discovery document. The gateway accepts a new key within
     /// one minute; issuers publish a key before they sign with it.
     #[schemars(length(max = 512), regex(pattern = URI))]
     pub jwks_uri: String,
+    /// A Secret whose key `ca.crt` holds the CA of the server at `jwksUri`. If unset, the public CAs are trusted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_secret: Option<SecretReference>,
+    /// The claim that names the audience instead of `aud`, such as `client_id` for Amazon Cognito.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 256))]
+    pub audience_claim: Option<String>,
+    /// The claims that list a token's scopes. Defaults to `scope` and `scp`. Microsoft Entra ID uses `roles` for
+    /// machine clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 8), inner(length(min = 1, max = 256)))]
+    pub scope_claims: Option<Vec<String>>,
+    /// Text that precedes each scope name in a token, such as `bizra/` for Amazon Cognito.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 256))]
+    pub scope_prefix: Option<String>,
     /// Whether the explorer is available without a token. If true, the data that it shows is public, and its requests
     /// are rate-limited by client IP.
     #[serde(default)]
@@ -87,6 +103,10 @@ pub struct AuthenticationSpec {
 /// Rate limit. Requests are counted per calendar minute, across all gateway replicas.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = [{
+    "rule": "has(self.redisAddress) || !(has(self.redisPasswordSecret) || has(self.redisTls))",
+    "message": "redisPasswordSecret and redisTls apply only to an external server; set redisAddress, or remove them"
+}]))]
 pub struct RateLimitSpec {
     /// Maximum requests per minute for each user, or for each client IP if requests are not authenticated.
     #[serde(default = "default_requests")]
@@ -99,9 +119,24 @@ pub struct RateLimitSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 259), regex(pattern = ADDRESS))]
     pub redis_address: Option<String>,
+    /// A Secret whose key `password` holds the password for `redisAddress`, or `user:password` for a named user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub redis_password_secret: Option<SecretReference>,
+    /// If set, even to `{}`, connections to `redisAddress` use TLS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub redis_tls: Option<RedisTlsSpec>,
     /// Image of the Redis server that the operator deploys.
     #[serde(default)]
     pub redis_image: ImageSpec,
+}
+
+/// TLS for the connections to an external Redis server.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct RedisTlsSpec {
+    /// A Secret whose key `ca.crt` holds a CA to trust in addition to the public ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_secret: Option<SecretReference>,
 }
 
 fn default_requests() -> i32 {
@@ -114,6 +149,8 @@ impl Default for RateLimitSpec {
             requests_per_minute: default_requests(),
             image: ImageSpec::default(),
             redis_address: None,
+            redis_password_secret: None,
+            redis_tls: None,
             redis_image: ImageSpec::default(),
         }
     }

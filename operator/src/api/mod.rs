@@ -17,7 +17,7 @@ pub use bizra_node::{
     BizraNode, BizraNodeSpec, BizraNodeStatus, NetworkReference, Repair, RepairAction, RepairCause, USED_IMAGES_MAX,
     UsedImage, VolumeStatus,
 };
-pub use gateway::{AuthenticationSpec, GatewaySpec, GatewayTlsSpec, RateLimitSpec};
+pub use gateway::{AuthenticationSpec, GatewaySpec, GatewayTlsSpec, RateLimitSpec, RedisTlsSpec};
 pub use modes::{Activity, Reconciliation, Signing};
 pub use network::{
     Admission, CanarySpec, CertificatesSpec, DeletionPolicy, Endpoints, FailedRevision, GenesisAccountSpec,

@@ -129,6 +129,12 @@ pub struct NetworkSpec {
     #[schemars(length(min = 1, max = 512), regex(pattern = ENDPOINT))]
     pub traces_endpoint: Option<String>,
 
+    /// PEM certificates of CAs that are trusted for an `https` address in `tracesEndpoint`, in addition to the public
+    /// ones. The pods of nodes use no Secrets, so the certificates are given inline.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16_384), regex(pattern = "-----BEGIN CERTIFICATE-----"))]
+    pub traces_ca: Option<String>,
+
     /// Lifetimes of the network's certificates and certificate authorities (CAs).
     #[serde(default)]
     pub certificates: CertificatesSpec,
@@ -378,7 +384,7 @@ pub struct ServiceSpec {
     #[schemars(length(max = 64), inner(length(max = 49)))]
     pub load_balancer_source_ranges: Vec<String>,
     /// Whether a `NodePort` or `LoadBalancer` Service routes external traffic only to pods on the receiving host
-    /// (`Local`) or to any pod. Defaults to `Cluster`.
+    /// (`Local`) or to any pod. Defaults to `Local` for a `LoadBalancer` with a gateway, and otherwise to `Cluster`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_traffic_policy: Option<TrafficPolicy>,
     /// Whether the Service has both IPv4 and IPv6 addresses. Defaults to `SingleStack`.

@@ -9,6 +9,10 @@ use super::{SecretReference, WorkloadSpec};
 /// A projection: a process that reads from full nodes and keeps an external database up to date with the chain.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = [{
+    "rule": "self.sink == 'Kafka' ? !has(self.urlKey) : !has(self.bootstrapServers)",
+    "message": "bootstrapServers applies only to Kafka, and urlKey only to the other sinks; remove the field"
+}]))]
 pub struct ProjectionSpec {
     /// Name of the projection, unique within the network.
     #[schemars(length(min = 1, max = 24), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
@@ -18,10 +22,28 @@ pub struct ProjectionSpec {
     pub sink: ProjectionSink,
 
     /// A Secret in the same namespace with the address and credentials of the database. The key `url` holds a URL such
-    /// as `postgres://user:password@host/database?sslmode=require`. For Kafka, the key `client.properties` holds the
-    /// client settings instead. The optional key `ca.crt` holds the CA certificate; for Kafka, refer to it with
-    /// `ssl.ca.location=/etc/bizra/store/ca.crt`.
+    /// as `postgres://user:password@host/database?sslmode=verify-full`. For Kafka, the key `client.properties` holds the
+    /// client settings instead, unless `bootstrapServers` is set. The optional key `ca.crt` holds a CA to trust in
+    /// addition to the public ones.
     pub secret: SecretReference,
+
+    /// The key of `secret` that holds the URL. Defaults to `url`. The Secrets of `CloudNativePG` have the key `uri`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253), regex(pattern = r"^[-._a-zA-Z0-9]+$"))]
+    pub url_key: Option<String>,
+
+    /// The Kafka brokers, as `host:port,host:port`. If set, `secret` may be the Secret of a Strimzi `KafkaUser`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 2048), regex(pattern = r"^[-._:/,\[\]a-zA-Z0-9]+$"))]
+    pub bootstrap_servers: Option<String>,
+
+    /// A Secret whose key `ca.crt` holds the CA of the database. It is used instead of the `ca.crt` in `secret`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_secret: Option<SecretReference>,
+
+    /// A Secret of type `kubernetes.io/tls` with the client certificate, for a database that requires mutual TLS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate_secret: Option<SecretReference>,
 
     /// Size limit of the transactions in PostgreSQL, in GiB. Above it, the oldest transactions are deleted; 0 disables
     /// the limit. Kafka retains events for seven days.

@@ -10,11 +10,13 @@ use super::caches::CachedKind;
 use crate::{api::condition, runtime::Change};
 
 /// Condition types and statuses that indicate a fault that will not clear on its own, or not soon.
-const FAULTS: [(&str, &str); 4] = [
+const FAULTS: [(&str, &str); 6] = [
     (condition::QUORUM_SAFE, "False"),
     (condition::STALLED, "True"),
     (condition::DEGRADED, "True"),
     (condition::JAILED_VALIDATOR, "True"),
+    (condition::GATEWAY_READY, "False"),
+    (condition::PROJECTIONS_READY, "False"),
 ];
 
 /// Updates the gauge from an object's conditions. `conditions` returns an empty slice for kinds that have none.
@@ -40,6 +42,7 @@ pub(super) fn export<K: CachedKind>(change: &Change<K>, conditions: fn(&K) -> &[
 fn faults<K>(object: Option<&K>, conditions: fn(&K) -> &[Condition]) -> BTreeSet<(&str, &str)> {
     let conditions = object.map_or(&[][..], conditions).iter();
     let wrong = conditions.filter(|now| FAULTS.contains(&(now.type_.as_str(), now.status.as_str())));
+    let wrong = wrong.filter(|now| now.reason != "Hibernated");
     wrong.map(|now| (now.type_.as_str(), now.reason.as_str())).collect()
 }
 

@@ -83,6 +83,7 @@ pub(crate) fn pod_of(ordinal: i32, report: Option<&KeyReport>) -> Pod {
             component: labels::Component::Validator,
             history: None,
             traces: None,
+            traces_ca: None,
             restarts: &[],
             platform: Platform::default(),
             repair: None,
@@ -176,6 +177,7 @@ pub(crate) fn network_observed() -> network::observe::Observed {
         gateway: Ok(crate::resources::gateway::Parts::default()),
         projections: Ok(crate::resources::projection::Parts::default()),
         projection_pods: Vec::new(),
+        store_errors: std::collections::BTreeMap::new(),
         authorities: Vec::new(),
         unreadable_authority: None,
     }

@@ -38,7 +38,20 @@ pub fn of_network(spec: &NetworkSpec, genesis: Option<&Genesis>) -> Vec<String> 
     if policy.traces.is_some() && spec.traces_endpoint.is_none() {
         ignored("networkPolicy.traces", "without spec.tracesEndpoint; remove it, or set the endpoint");
     }
+    if spec.traces_ca.is_some() && !spec.traces_endpoint.as_ref().is_some_and(|url| url.starts_with("https:")) {
+        ignored("tracesCa", "without an https address in spec.tracesEndpoint; remove it, or change the address");
+    }
     if let Some(gateway) = &spec.gateway {
+        if gateway
+            .authentication
+            .as_ref()
+            .is_some_and(|one| one.ca_secret.is_some() && one.jwks_uri.starts_with("http:"))
+        {
+            ignored(
+                "gateway.authentication.caSecret",
+                "without an https address in jwksUri; remove it, or change the address",
+            );
+        }
         if gateway.rate_limit.redis_address.is_some() && gateway.rate_limit.redis_image != ImageSpec::default() {
             ignored("gateway.rateLimit.redisImage", "together with redisAddress; remove one of them");
         }

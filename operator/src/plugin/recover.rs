@@ -227,6 +227,7 @@ async fn read(
             component: if quorum::is_full_node(node) { Component::FullNode } else { Component::Validator },
             history: None,
             traces: None,
+            traces_ca: None,
             // The documents of earlier restarts are set aside with the keys, so they are applied again.
             restarts: if replaces_keys { &network.spec.restarts } else { &[] },
             platform: Platform { gives_ids, ..Platform::default() },

@@ -6,6 +6,7 @@
 
 mod client;
 mod poller;
+pub mod projection;
 mod witness;
 
 use std::{

@@ -176,7 +176,7 @@ fn one(key: &str, value: &str) -> BTreeMap<String, String> {
     BTreeMap::from([(key.to_owned(), value.to_owned())])
 }
 
-fn operator(namespace: &str) -> NetworkPolicyPeer {
+pub(super) fn operator(namespace: &str) -> NetworkPolicyPeer {
     NetworkPolicyPeer {
         namespace_selector: Some(selector(one(NAMESPACE_NAME, namespace))),
         ..pods(one(labels::NAME, labels::MANAGER))

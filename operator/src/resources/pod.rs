@@ -77,6 +77,8 @@ pub struct Inputs<'a> {
     pub history: Option<String>,
     /// Where it sends traces.
     pub traces: Option<&'a str>,
+    /// The private CAs of that collector, as PEM.
+    pub traces_ca: Option<&'a str>,
     /// `ConfigMap`s with the chain's restart documents. They are not part of the revision, because a running node has
     /// already applied them.
     pub restarts: &'a [String],
@@ -234,7 +236,9 @@ fn pod_spec(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> PodSpec {
     let traces = inputs.traces.iter().map(|&address| variable(("BIZRA_TRACES", address.to_owned())));
     let limit =
         template.protocol_version_limit.map(|limit| variable(("BIZRA_PROTOCOL_VERSION_LIMIT", limit.to_string())));
-    main.env.get_or_insert_default().extend(history.chain(traces).chain(limit));
+    main.env.get_or_insert_default().extend(
+        history.chain(traces).chain(inputs.traces_ca.map(|pem| variable(("BIZRA_CA", pem.to_owned())))).chain(limit),
+    );
 
     PodSpec {
         hostname: Some(name.to_owned()),

@@ -40,6 +40,7 @@ fn built_on(
         restarts: &[],
         platform,
         traces: None,
+        traces_ca: None,
         history: Some("http://demo-history:7200".to_owned()).filter(|_| component == labels::Component::FullNode),
         repair,
     };

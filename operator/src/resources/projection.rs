@@ -6,10 +6,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::{
     api::{
         apps::v1::{Deployment, DeploymentSpec, DeploymentStrategy},
-        core::v1::{
-            Container, EnvVar, EnvVarSource, PodSpec, PodTemplateSpec, SecretKeySelector, SecretVolumeSource, Service,
-            ServiceSpec, Volume,
-        },
+        core::v1::{Container, EnvVar, PodSpec, PodTemplateSpec, Service, ServiceSpec, Volume},
         networking::v1::{NetworkPolicy, NetworkPolicySpec},
     },
     apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta},
@@ -21,7 +18,8 @@ use super::{
     node::{complete_image, image_reference, pull_policy},
     platform::Platform,
     pod::{GENESIS_DIR, config_volume, container_security, modest_resources, mount, port, probe, variable},
-    service, workload,
+    service,
+    workload::{self, CA_KEY, secret_variable, secret_volume},
 };
 use crate::{
     api::{Activity, ImageSpec, Network, ProjectionSink, ProjectionSpec},
@@ -34,7 +32,9 @@ const NAME: &str = "bizra-projection";
 const URL: &str = "url";
 /// Where the whole Secret is mounted, including an optional CA certificate.
 const STORE_DIR: &str = "/etc/bizra/store";
-const AUTHORITY: &str = "ca.crt";
+/// Where the optional Secrets with the CA and with the client certificate are mounted.
+const CA_DIR: &str = "/etc/bizra/ca";
+const CERTIFICATE_DIR: &str = "/etc/bizra/certificate";
 /// Key of the Secret for Kafka.
 const PROPERTIES: &str = "client.properties";
 
@@ -56,7 +56,14 @@ pub fn selector(network: &str) -> BTreeMap<String, String> {
 }
 
 /// The objects that a Network's projections need; none if it has none.
-pub fn parts(network: &Network, name: &str, namespace: &str, platform: Platform, default_image: &ImageSpec) -> Parts {
+pub fn parts(
+    network: &Network,
+    name: &str,
+    namespace: &str,
+    operator_namespace: &str,
+    platform: Platform,
+    default_image: &ImageSpec,
+) -> Parts {
     if network.spec.projections.is_empty() {
         return Parts::default();
     }
@@ -65,7 +72,7 @@ pub fn parts(network: &Network, name: &str, namespace: &str, platform: Platform,
     let image = complete_image(&network.spec.template.image, default_image);
     Parts {
         services: [full_nodes(&owner)].into_iter().chain(history(&owner)).collect(),
-        policies: policies(&owner),
+        policies: policies(&owner, operator_namespace),
         deployments: network.spec.projections.iter().map(|projection| deployment(&owner, projection, &image)).collect(),
     }
 }
@@ -127,9 +134,9 @@ fn history(owner: &Owner<'_>) -> Option<Service> {
 }
 
 /// The first policy lets projections and full nodes reach each other, in addition to what other policies allow. The
-/// second admits only full nodes and metrics scrapers to projections. Their egress is unrestricted, because only the
+/// second admits only full nodes, metrics scrapers and the operator to projections. Their egress is unrestricted, because only the
 /// Secret has the database address.
-fn policies(owner: &Owner<'_>) -> Vec<NetworkPolicy> {
+fn policies(owner: &Owner<'_>, operator_namespace: &str) -> Vec<NetworkPolicy> {
     let policy = |name: String, pods, ingress, egress: Option<_>| NetworkPolicy {
         metadata: owner.metadata(name),
         spec: Some(NetworkPolicySpec {
@@ -145,7 +152,8 @@ fn policies(owner: &Owner<'_>) -> Vec<NetworkPolicy> {
     let nodes = labels::component_selector(owner.name, labels::Component::FullNode);
     let projections = || Some(vec![rules::pods(selector(owner.name))]);
     let from_nodes = rules::from(Some(vec![rules::pods(nodes.clone())]), &grpc);
-    let callers = rules::monitoring(owner.network).into_iter().chain([from_nodes]).collect();
+    let from_operator = rules::from(Some(vec![rules::operator(operator_namespace)]), &[bizra_proto::port::MONITORING]);
+    let callers = rules::monitoring(owner.network).into_iter().chain([from_nodes, from_operator]).collect();
     vec![
         policy(
             names::full_nodes(owner.name),
@@ -183,60 +191,72 @@ fn deployment(owner: &Owner<'_>, projection: &ProjectionSpec, image: &ImageSpec)
 
 fn volumes(owner: &Owner<'_>, projection: &ProjectionSpec) -> Vec<Volume> {
     let genesis = config_volume("genesis", names::genesis(owner.name), None);
-    let store = Volume {
-        name: "store".to_owned(),
-        secret: Some(SecretVolumeSource {
-            secret_name: Some(projection.secret.name.clone()),
-            // If the Secret is missing, the container reports it. A pod that waits for its volumes would not.
-            optional: Some(true),
-            ..SecretVolumeSource::default()
-        }),
-        ..Volume::default()
-    };
-    vec![genesis, store]
+    let secrets = [
+        Some(secret_volume("store", &projection.secret, &[])),
+        projection.ca_secret.as_ref().map(|secret| secret_volume("ca", secret, &[CA_KEY])),
+        projection.certificate_secret.as_ref().map(|secret| secret_volume("certificate", secret, &[])),
+    ];
+    let mut secrets: Vec<Volume> = secrets.into_iter().flatten().collect();
+    // If a Secret is missing, the container reports it. A pod that waits for its volumes would not.
+    secrets.iter_mut().filter_map(|volume| volume.secret.as_mut()).for_each(|secret| secret.optional = Some(true));
+    std::iter::once(genesis).chain(secrets).collect()
 }
 
-/// The subcommand for the database type, and the variable that locates the database.
-fn store(projection: &ProjectionSpec) -> (&'static str, EnvVar) {
+/// The subcommand for the database type, and the variables that locate the database.
+fn store(projection: &ProjectionSpec) -> (&'static str, Vec<EnvVar>) {
     let command = match projection.sink {
         ProjectionSink::PostgreSQL => "postgres",
         ProjectionSink::Cassandra => "cassandra",
         ProjectionSink::MongoDB => "mongodb",
         ProjectionSink::Redis => "redis",
         ProjectionSink::Kafka => {
-            return ("kafka", variable(("BIZRA_PROPERTIES", format!("{STORE_DIR}/{PROPERTIES}"))));
+            let mut settings = vec![("BIZRA_PROPERTIES", format!("{STORE_DIR}/{PROPERTIES}"))];
+            if let Some(servers) = &projection.bootstrap_servers {
+                settings
+                    .extend([("BIZRA_BOOTSTRAP_SERVERS", servers.clone()), ("BIZRA_KAFKA_USER", STORE_DIR.to_owned())]);
+            }
+            return ("kafka", settings.into_iter().map(variable).collect());
         }
     };
-    let url = SecretKeySelector { name: projection.secret.name.clone(), key: URL.to_owned(), optional: None };
-    let source = EnvVarSource { secret_key_ref: Some(url), ..EnvVarSource::default() };
-    (command, EnvVar { name: "BIZRA_DATABASE".to_owned(), value_from: Some(source), value: None })
+    (command, vec![secret_variable("BIZRA_DATABASE", &projection.secret, projection.url_key.as_deref().unwrap_or(URL))])
 }
 
 fn container(owner: &Owner<'_>, projection: &ProjectionSpec, image: &ImageSpec) -> Container {
     let monitoring = bizra_proto::port::MONITORING;
-    let (command, store) = store(projection);
+    let (command, mut store) = store(projection);
     let nodes = format!("http://{}:{}", names::full_nodes(owner.name), bizra_proto::port::GRPC);
-    let settings = [
+    let mut mounts = vec![mount("genesis", GENESIS_DIR, true), mount("store", STORE_DIR, true)];
+    let mut settings = vec![
         ("BIZRA_NODES", nodes),
         ("BIZRA_GENESIS", format!("{GENESIS_DIR}/{}", genesis::FILE)),
-        ("BIZRA_CA", format!("{STORE_DIR}/{AUTHORITY}")),
+        ("BIZRA_CA", format!("{}/{CA_KEY}", if projection.ca_secret.is_some() { CA_DIR } else { STORE_DIR })),
         ("BIZRA_KEEP_GIB", projection.keep_gib.to_string()),
         ("BIZRA_MONITORING", format!("[::]:{monitoring}")),
         ("BIZRA_LISTEN", format!("[::]:{}", bizra_proto::port::GRPC)),
     ];
+    if let Some(secret) = &projection.ca_secret {
+        mounts.push(mount("ca", CA_DIR, true));
+        // The projection ignores a missing CA file. This variable makes the kubelet report a missing Secret or key.
+        store.push(secret_variable("REQUIRED_CA", secret, CA_KEY));
+    }
+    if projection.certificate_secret.is_some() {
+        mounts.push(mount("certificate", CERTIFICATE_DIR, true));
+        settings.push(("BIZRA_CERTIFICATE", format!("{CERTIFICATE_DIR}/tls.crt")));
+        settings.push(("BIZRA_CERTIFICATE_KEY", format!("{CERTIFICATE_DIR}/tls.key")));
+    }
     Container {
         name: "projection".to_owned(),
         image: Some(image_reference(image)),
         image_pull_policy: Some(pull_policy(image)),
         command: Some(vec![NAME.to_owned()]),
         args: Some(vec![command.to_owned()]),
-        env: Some(settings.map(variable).into_iter().chain([store]).collect()),
+        env: Some(settings.into_iter().map(variable).chain(store).collect()),
         ports: Some(vec![port("monitoring", monitoring)]),
         readiness_probe: Some(probe("/readyz", 2, 3)),
         liveness_probe: Some(probe("/livez", 10, 3)),
         resources: Some(projection.resources.clone().unwrap_or_else(|| modest_resources("100m", "256Mi"))),
         security_context: Some(container_security()),
-        volume_mounts: Some(vec![mount("genesis", GENESIS_DIR, true), mount("store", STORE_DIR, true)]),
+        volume_mounts: Some(mounts),
         ..Container::default()
     }
 }

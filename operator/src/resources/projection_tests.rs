@@ -12,7 +12,7 @@ fn parts_of(spec: &Value) -> Parts {
         "metadata": {"name": "demo", "namespace": "default", "uid": "network-1"}, "spec": whole,
     }))
     .unwrap();
-    parts(&network, "demo", "default", Platform::default(), &parse_image("localhost/bizra:2"))
+    parts(&network, "demo", "default", "bizra-system", Platform::default(), &parse_image("localhost/bizra:2"))
 }
 
 fn one() -> Value {
@@ -55,6 +55,31 @@ fn kafka_is_configured_by_a_file() {
     let variable = container["env"].as_array().unwrap().last().unwrap();
     assert_eq!(variable["value"], "/etc/bizra/store/client.properties");
     assert_eq!(container["volumeMounts"][1]["mountPath"], "/etc/bizra/store");
+}
+
+#[test]
+fn the_secrets_of_other_operators_are_used_as_they_are() {
+    let projections = json!([
+        {"name": "sql", "sink": "PostgreSQL", "secret": {"name": "db-app"}, "urlKey": "uri", "caSecret": {"name": "db-ca"},
+         "certificateSecret": {"name": "client"}},
+        {"name": "events", "sink": "Kafka", "secret": {"name": "user"}, "bootstrapServers": "kafka-bootstrap:9093"},
+    ]);
+    let pods = parts_of(&json!({"projections": projections})).deployments.into_iter();
+    let pods: Vec<Value> = pods.map(|one| serde_json::to_value(one.spec.template.spec).unwrap()).collect();
+    let named =
+        |list: &Value, name: &str| list.as_array().unwrap().iter().find(|one| one["name"] == name).cloned().unwrap();
+    let variable = |pod: usize, name: &str| named(&pods[pod]["containers"][0]["env"], name);
+    assert_eq!(variable(0, "BIZRA_DATABASE")["valueFrom"]["secretKeyRef"], json!({"name": "db-app", "key": "uri"}));
+    let ca = named(&pods[0]["volumes"], "ca");
+    assert_eq!(ca["secret"]["items"], json!([{"key": "ca.crt", "path": "ca.crt"}]), "the CA's key is not mounted");
+    for (pod, name, volume, file) in [
+        (0, "BIZRA_CA", "ca", "/ca.crt"),
+        (0, "BIZRA_CERTIFICATE_KEY", "certificate", "/tls.key"),
+        (1, "BIZRA_KAFKA_USER", "store", ""),
+    ] {
+        let mount = named(&pods[pod]["containers"][0]["volumeMounts"], volume);
+        assert_eq!(variable(pod, name)["value"], format!("{}{file}", mount["mountPath"].as_str().unwrap()));
+    }
 }
 
 #[test]

@@ -74,6 +74,10 @@ pub fn api(network: &Network, name: &str, namespace: &str, service_target: Servi
         ServiceTarget::Nodes | ServiceTarget::Either => backends(network, name),
         ServiceTarget::Gateway => Role::Gateway.selector(name),
     };
+    // A gateway limits each client address, which `Cluster` would replace by that of a host. A node port stays open on
+    // every host, because nothing tells its clients which hosts have a gateway.
+    let keeps_address = service.type_ == ServiceType::LoadBalancer && service_target == ServiceTarget::Gateway;
+    let traffic_policy = service.external_traffic_policy.or(keeps_address.then_some(TrafficPolicy::Local));
     Service {
         metadata: ObjectMeta {
             name: Some(names::api_service(name)),
@@ -97,7 +101,7 @@ pub fn api(network: &Network, name: &str, namespace: &str, service_target: Servi
             load_balancer_class: service.load_balancer_class.clone(),
             load_balancer_source_ranges: (!service.load_balancer_source_ranges.is_empty())
                 .then(|| service.load_balancer_source_ranges.clone()),
-            external_traffic_policy: service.external_traffic_policy.map(|policy| {
+            external_traffic_policy: traffic_policy.map(|policy| {
                 match policy {
                     TrafficPolicy::Cluster => "Cluster",
                     TrafficPolicy::Local => "Local",

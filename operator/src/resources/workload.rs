@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::{
     apps::v1::Deployment,
-    core::v1::{Container, PodSpec},
+    core::v1::{Container, EnvVar, EnvVarSource, KeyToPath, PodSpec, SecretKeySelector, SecretVolumeSource, Volume},
 };
 use kube::ResourceExt as _;
 
@@ -11,7 +11,7 @@ use super::{
     pod::{LINUX, pod_security, pull_secrets, select_linux},
 };
 use crate::{
-    api::WorkloadSpec,
+    api::{SecretReference, WorkloadSpec},
     runtime::{covers, named},
 };
 
@@ -53,6 +53,25 @@ pub fn rejection(deployment: &Deployment) -> Option<&str> {
     let mut conditions = deployment.status.as_ref()?.conditions.iter().flatten();
     // The Deployment controller removes this condition when it no longer holds.
     conditions.find(|condition| condition.type_.as_deref() == Some("ReplicaFailure"))?.message.as_deref()
+}
+
+/// The key under which operators and cert-manager store a CA certificate in a Secret.
+pub(super) const CA_KEY: &str = "ca.crt";
+
+/// A volume with these keys of a Secret, or with all of them if `keys` is empty. The Secret of a CA may also hold its
+/// private key, which no pod needs.
+pub(super) fn secret_volume(name: &str, secret: &SecretReference, keys: &[&str]) -> Volume {
+    let item = |key: &&str| KeyToPath { key: (*key).to_owned(), path: (*key).to_owned(), ..KeyToPath::default() };
+    let items = (!keys.is_empty()).then(|| keys.iter().map(item).collect());
+    let source = SecretVolumeSource { secret_name: Some(secret.name.clone()), items, ..SecretVolumeSource::default() };
+    Volume { name: name.to_owned(), secret: Some(source), ..Volume::default() }
+}
+
+/// An environment variable with the value of a Secret's key.
+pub(super) fn secret_variable(name: &str, secret: &SecretReference, key: &str) -> EnvVar {
+    let key = SecretKeySelector { name: secret.name.clone(), key: key.to_owned(), optional: None };
+    let source = EnvVarSource { secret_key_ref: Some(key), ..EnvVarSource::default() };
+    EnvVar { name: name.to_owned(), value_from: Some(source), value: None }
 }
 
 #[cfg(test)]

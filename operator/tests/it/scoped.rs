@@ -194,7 +194,7 @@ fn prometheus_objects_are_rendered_only_when_enabled_and_have_the_configured_lab
         "metrics.labels.release=kps",
         "metrics.docsUrl=https://docs.example.com/",
     ]);
-    assert_eq!(objects.len(), KINDS.len());
+    assert_eq!(objects.len(), KINDS.len() + 1, "nodes and gateways each have a PodMonitor");
     assert!(objects.iter().all(|object| object["metadata"]["labels"]["release"] == "kps"), "{objects:?}");
     let rules = of_kind(&objects, "PrometheusRule").next().unwrap().to_string();
     assert!(rules.contains("https://docs.example.com/runbooks/chain-halted.md") && rules.contains("vector(0.0316)"));

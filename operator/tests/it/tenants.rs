@@ -75,7 +75,8 @@ fn pod(spec: &Value, container: &Value) -> Value {
 
 async fn authors_are_limited(scenario: &Scenario) {
     let image = |repository| json!({"repository": repository, "tag": "1"});
-    let other = image("example.com/other");
+    let (other, owner) = (image("example.com/other"), json!({"name": "owner"}));
+    let issuer = json!({"issuer": "https://id", "audiences": ["bizra"], "jwksUri": "https://id/keys"});
     for (more, expected) in [
         (json!({"image": image("registry.example.com:5000/ledger/node")}), ""),
         (json!({"image": image("localhost/bizra-other")}), "image localhost/bizra-other is not allowed"),
@@ -85,6 +86,15 @@ async fn authors_are_limited(scenario: &Scenario) {
         (json!({"gateway": {"rateLimit": {"redisImage": other}}}), "image example.com/other"),
         (json!({"projections": [projection("owner")]}), "Secret owner is not allowed"),
         (json!({"gateway": {"tls": {"secret": {"name": "tls-other"}}}}), "Secret tls-other is not allowed"),
+        (json!({"projections": [with(projection("tls"), &json!({"caSecret": {"name": "store-ca"}}))]}), ""),
+        (json!({"projections": [with(projection("tls"), &json!({"caSecret": owner}))]}), "Secret owner"),
+        (json!({"projections": [with(projection("tls"), &json!({"certificateSecret": owner}))]}), "Secret owner"),
+        (json!({"gateway": {"authentication": with(issuer, &json!({"caSecret": owner}))}}), "Secret owner"),
+        (json!({"gateway": {"rateLimit": {"redisAddress": "redis:1", "redisPasswordSecret": owner}}}), "Secret owner"),
+        (
+            json!({"gateway": {"rateLimit": {"redisAddress": "redis:1", "redisTls": {"caSecret": owner}}}}),
+            "Secret owner",
+        ),
         (json!({"serviceAccountName": "admin"}), "service account admin"),
         (json!({"gateway": {"serviceAccountName": "admin"}}), "service account admin"),
         (

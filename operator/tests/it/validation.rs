@@ -222,7 +222,8 @@ async fn manifests_for_other_gateways_are_accepted_by_their_crds() {
     let programs = std::env::var_os("BIZRA_EDGE_BIN").expect("BIZRA_EDGE_BIN names what tests/edge/build.sh prints");
     let definitions = objects(&std::path::Path::new(&programs).join("definitions"));
     let group = |manifest: &Value| manifest["apiVersion"].as_str().unwrap().split('/').next().unwrap().to_owned();
-    for manifest in manifests {
+    for mut manifest in manifests {
+        manifest["metadata"]["namespace"] = json!(scenario.namespace);
         let defines = |definition: &&Value| {
             let spec = &definition["spec"];
             spec["group"] == group(&manifest) && spec["names"]["kind"] == manifest["kind"]
@@ -235,6 +236,21 @@ async fn manifests_for_other_gateways_are_accepted_by_their_crds() {
         let resource = ApiResource::from_gvk_with_plural(&kind, &definition.spec.names.plural);
         assert_accepted(&scenario, &resource, &manifest).await;
     }
+}
+
+/// Istio applies a policy only to pods of its own namespace, and an `ALLOW` policy denies all that it does not match.
+#[test]
+fn the_istio_policies_are_beside_the_ingress_pods_and_deny_requests_without_a_token() {
+    let mut policies = objects("../config/gateways".as_ref());
+    policies.retain(|manifest| manifest["apiVersion"] == "security.istio.io/v1");
+    assert_eq!(policies.iter().map(|policy| &policy["metadata"]["namespace"]).collect::<Vec<_>>(), ["istio-system"; 2]);
+    let authorization = &policies[1]["spec"];
+    assert_eq!(authorization["action"], "DENY");
+    let issuer = policies[0]["spec"]["jwtRules"][0]["issuer"].as_str().unwrap();
+    assert_eq!(
+        authorization["rules"][0]["from"],
+        json!([{"source": {"notRequestPrincipals": [format!("{issuer}/*")]}}])
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,13 +1,15 @@
 //! A token issuer for tests. It publishes its keys and, unlike a real identity provider, signs any claims.
 
-use std::io::{Read as _, Write as _};
-use std::net::TcpListener;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
+use bizra_test_support::certificates::Issued;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
+use rustls::{ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 
 /// Encodes bytes as URL-safe Base64 without padding, as in a JWT.
@@ -73,17 +75,29 @@ pub struct Issuer {
 impl Issuer {
     /// Publishes these keys until the process exits.
     pub fn start(keys: &[&Key]) -> Self {
+        Self::serve(keys, "http://127.0.0.1", |stream| stream)
+    }
+
+    /// Like [`Self::start`], but with TLS and under the name `localhost`.
+    pub fn start_with_tls(keys: &[&Key], identity: &Issued) -> Self {
+        let tls = Arc::new(identity.server_config());
+        let encrypt = move |stream| StreamOwned::new(ServerConnection::new(Arc::clone(&tls)).unwrap(), stream);
+        Self::serve(keys, "https://localhost", encrypt)
+    }
+
+    fn serve<S: Read + Write>(keys: &[&Key], host: &str, wrap: impl Fn(TcpStream) -> S + Send + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let issuer = Self { jwks_uri: format!("http://{}/keys", listener.local_addr().unwrap()), keys: Arc::default() };
+        let jwks_uri = format!("{host}:{}/keys", listener.local_addr().unwrap().port());
+        let issuer = Self { jwks_uri, keys: Arc::default() };
         issuer.publish(keys);
         let published = Arc::clone(&issuer.keys);
         std::thread::spawn(move || {
-            for mut stream in listener.incoming().flatten() {
+            for mut stream in listener.incoming().flatten().map(wrap) {
                 // One read is enough for a request without a body.
                 let _ = stream.read(&mut [0; 4096]);
                 let keys = json!({"keys": *published.lock().unwrap_or_else(PoisonError::into_inner)}).to_string();
                 let head = "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\nconnection: close";
-                let _ = write!(stream, "{head}\r\ncontent-length: {}\r\n\r\n{keys}", keys.len());
+                let _ = stream.write_all(format!("{head}\r\ncontent-length: {}\r\n\r\n{keys}", keys.len()).as_bytes());
             }
         });
         issuer

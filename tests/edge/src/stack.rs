@@ -45,6 +45,7 @@ pub struct Stack {
     monitoring_ports: Vec<u16>,
     base_port: u16,
     full_nodes: u16,
+    secrets: PathBuf,
     _held: TcpListener,
     _devnet: Process,
     folder: tempfile::TempDir,
@@ -56,6 +57,11 @@ const VALIDATORS: u16 = 4;
 impl Stack {
     /// Starts all processes and waits until they are ready.
     pub fn start(node: &Path, settings: &Settings) -> Self {
+        Self::start_with_secrets(node, settings, Path::new(""))
+    }
+
+    /// Like [`Self::start`]. The files in `secrets` stand for the keys of every Secret that the gateway uses.
+    pub fn start_with_secrets(node: &Path, settings: &Settings, secrets: &Path) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let (base_port, held) = hundred_ports();
         let mut command = Command::new(node);
@@ -78,12 +84,15 @@ impl Stack {
             redis: None,
             base_port,
             full_nodes: settings.full_nodes,
+            secrets: secrets.to_owned(),
             _held: held,
             _devnet: devnet,
             folder,
         };
-        let redis = free_port();
-        stack.start_redis(&parts, redis);
+        let redis = settings.gateway["rateLimit"]["redisAddress"].is_null().then(free_port);
+        if let Some(port) = redis {
+            stack.start_redis(&parts, port);
+        }
         let limits = stack.start_limits(&parts, redis);
         for _ in 0..settings.gateways {
             stack.start_envoy(&parts, limits);
@@ -153,7 +162,13 @@ impl Stack {
         wait("Redis", || std::net::TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok());
     }
 
-    fn start_limits(&mut self, parts: &Parts, redis: u16) -> u16 {
+    /// Replaces the paths at which a container has Secrets.
+    fn with_local_secrets(&self, container: &k8s_openapi::api::core::v1::Container, text: String) -> String {
+        let secrets = container.volume_mounts.iter().flatten().filter(|mount| mount.name != "config");
+        secrets.fold(text, |text, mount| text.replace(&mount.mount_path, self.secrets.to_str().unwrap()))
+    }
+
+    fn start_limits(&mut self, parts: &Parts, redis: Option<u16>) -> u16 {
         let root = self.folder.path().join("limits");
         let config = root.join("bizra/config");
         std::fs::create_dir_all(&config).unwrap();
@@ -161,13 +176,17 @@ impl Stack {
         let (grpc, health) = (free_port(), free_port());
         let mut command = Command::new(program("ratelimit"));
         let container = container(parts, "demo-ratelimit");
-        command.envs(container.env.unwrap().into_iter().map(|variable| (variable.name, variable.value.unwrap())));
+        for variable in container.env.clone().unwrap() {
+            let key = variable.value_from.and_then(|source| source.secret_key_ref).map(|secret| secret.key);
+            let secret = key.map(|key| std::fs::read_to_string(self.secrets.join(key)).unwrap());
+            command.env(variable.name, self.with_local_secrets(&container, secret.or(variable.value).unwrap()));
+        }
         command.envs(
             [("GRPC_PORT", grpc), ("PORT", health), ("DEBUG_PORT", free_port())]
                 .map(|(name, port)| (name, port.to_string())),
         );
         command.envs([("HOST", "127.0.0.1"), ("GRPC_HOST", "127.0.0.1")]);
-        command.env("REDIS_URL", format!("127.0.0.1:{redis}")).env("RUNTIME_ROOT", &root);
+        command.envs(redis.map(|port| ("REDIS_URL", format!("127.0.0.1:{port}")))).env("RUNTIME_ROOT", &root);
         self.limits = Some(Process::start(&command, &self.folder.path().join("limits.log")));
         wait("the rate-limit service", || http::is_ok(health, "/healthcheck").then_some(()));
         grpc
@@ -197,8 +216,8 @@ impl Stack {
             cluster["load_assignment"]["endpoints"] = json!([{"lb_endpoints": endpoints}]);
         }
         let path = self.folder.path().join(format!("envoy-{number}.json"));
-        std::fs::write(&path, config.to_string().replace(r#""cache_duration":"60s""#, r#""cache_duration":"1s""#))
-            .unwrap();
+        let config = self.with_local_secrets(&container(parts, "demo-gateway"), config.to_string());
+        std::fs::write(&path, config.replace(r#""cache_duration":"60s""#, r#""cache_duration":"1s""#)).unwrap();
         let mut command = Command::new(program("envoy"));
         command.arg("--config-path").arg(&path).args([
             "--disable-hot-restart",

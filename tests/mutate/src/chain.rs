@@ -127,11 +127,11 @@ mod tests {
     }
 
     #[test]
-    fn a_thousand_edits_touch_every_leaf_of_every_kind_with_values_of_several_categories() {
+    fn two_thousand_edits_touch_every_leaf_of_every_kind_with_values_of_several_categories() {
         let catalog = Catalog::new();
         let mut touched: BTreeMap<(String, usize), BTreeSet<_>> = BTreeMap::new();
         let mut sorts = BTreeSet::new();
-        for chain in (0..100).map(|seed| catalog.chain(seed)) {
+        for chain in (0..200).map(|seed| catalog.chain(seed)) {
             for edit in chain.edits {
                 sorts.insert(edit.candidate.sort);
                 touched.entry((chain.kind.clone(), edit.leaf)).or_default().insert(edit.candidate.sort);
@@ -146,7 +146,7 @@ mod tests {
     fn every_kind_begins_bare_and_full() {
         let catalog = Catalog::new();
         let begun: BTreeSet<String> =
-            (0..100).map(|seed| catalog.chain(seed)).map(|chain| format!("{} {:?}", chain.kind, chain.first)).collect();
+            (0..200).map(|seed| catalog.chain(seed)).map(|chain| format!("{} {:?}", chain.kind, chain.first)).collect();
         assert_eq!(begun.len(), 2 * catalog.kinds.len(), "{begun:?}");
     }
 }

@@ -15,7 +15,7 @@ use clap::Parser;
   bizra-mutate-crs --seed 17")]
 struct Arguments {
     /// Number of edits, including those that restore the initial spec.
-    #[arg(long, default_value_t = 1000)]
+    #[arg(long, default_value_t = 2000)]
     transitions: u64,
     /// Run only the chain of edits with this number.
     #[arg(long)]
@@ -60,7 +60,7 @@ async fn main() -> ExitCode {
         eprintln!("FAILED {failure}");
     }
     // A short run cannot reach every leaf.
-    let misses = arguments.seed.is_none() && arguments.transitions >= 1000 && !outcome.untouched.is_empty();
+    let misses = arguments.seed.is_none() && arguments.transitions >= 2000 && !outcome.untouched.is_empty();
     if misses {
         eprintln!("FAILED no edit of {}", outcome.untouched.join(", "));
     }

@@ -647,8 +647,13 @@ spec:
                   authentication:
                     description: Token authentication of clients. If unset, requests are not authenticated and are rate-limited by client IP.
                     properties:
+                      audienceClaim:
+                        description: The claim that names the audience instead of `aud`, such as `client_id` for Amazon Cognito.
+                        maxLength: 256
+                        minLength: 1
+                        type: string
                       audiences:
-                        description: Accepted audiences. A token must name one of them in its `aud` claim.
+                        description: Accepted audiences. A token must name one of them in its `aud` claim, or in `audienceClaim`.
                         items:
                           maxLength: 256
                           minLength: 1
@@ -656,6 +661,18 @@ spec:
                         maxItems: 16
                         minItems: 1
                         type: array
+                      caSecret:
+                        description: A Secret whose key `ca.crt` holds the CA of the server at `jwksUri`. If unset, the public CAs are trusted.
+                        properties:
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                            type: string
+                        required:
+                        - name
+                        type: object
                       issuer:
                         description: Issuer that a token must name in its `iss` claim.
                         maxLength: 512
@@ -670,6 +687,20 @@ spec:
                         default: false
                         description: Whether the explorer is available without a token. If true, the data that it shows is public, and its requests are rate-limited by client IP.
                         type: boolean
+                      scopeClaims:
+                        description: The claims that list a token's scopes. Defaults to `scope` and `scp`. Microsoft Entra ID uses `roles` for machine clients.
+                        items:
+                          maxLength: 256
+                          minLength: 1
+                          type: string
+                        maxItems: 8
+                        minItems: 1
+                        type: array
+                      scopePrefix:
+                        description: Text that precedes each scope name in a token, such as `bizra/` for Amazon Cognito.
+                        maxLength: 256
+                        minLength: 1
+                        type: string
                     required:
                     - audiences
                     - issuer
@@ -678,7 +709,7 @@ spec:
                   image:
                     default:
                       pullPolicy: IfNotPresent
-                    description: Envoy image, version 1.38 or later. Defaults to the image that this operator was tested with.
+                    description: Envoy image, version 1.40 or later. Defaults to the image that this operator was tested with.
                     properties:
                       digest:
                         description: Image digest, such as `sha256:…`. Mutually exclusive with `tag`.
@@ -816,6 +847,34 @@ spec:
                           rule: '!(has(self.tag) && has(self.digest))'
                         - message: an image needs a version; set image.tag or image.digest in addition to image.repository
                           rule: '!(has(self.repository) && !has(self.tag) && !has(self.digest))'
+                      redisPasswordSecret:
+                        description: A Secret whose key `password` holds the password for `redisAddress`, or `user:password` for a named user.
+                        properties:
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      redisTls:
+                        description: If set, even to `{}`, connections to `redisAddress` use TLS.
+                        properties:
+                          caSecret:
+                            description: A Secret whose key `ca.crt` holds a CA to trust in addition to the public ones.
+                            properties:
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        type: object
                       requestsPerMinute:
                         default: 1000
                         description: Maximum requests per minute for each user, or for each client IP if requests are not authenticated.
@@ -824,6 +883,9 @@ spec:
                         minimum: 1.0
                         type: integer
                     type: object
+                    x-kubernetes-validations:
+                    - message: redisPasswordSecret and redisTls apply only to an external server; set redisAddress, or remove them
+                      rule: has(self.redisAddress) || !(has(self.redisPasswordSecret) || has(self.redisTls))
                   replicas:
                     default: 2
                     description: Number of gateway replicas, or the minimum number if `maxReplicas` is higher.
@@ -1375,6 +1437,36 @@ spec:
                 items:
                   description: 'A projection: a process that reads from full nodes and keeps an external database up to date with the chain.'
                   properties:
+                    bootstrapServers:
+                      description: The Kafka brokers, as `host:port,host:port`. If set, `secret` may be the Secret of a Strimzi `KafkaUser`.
+                      maxLength: 2048
+                      minLength: 1
+                      pattern: ^[-._:/,\[\]a-zA-Z0-9]+$
+                      type: string
+                    caSecret:
+                      description: A Secret whose key `ca.crt` holds the CA of the database. It is used instead of the `ca.crt` in `secret`.
+                      properties:
+                        name:
+                          description: Name of the Secret.
+                          maxLength: 253
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                          type: string
+                      required:
+                      - name
+                      type: object
+                    certificateSecret:
+                      description: A Secret of type `kubernetes.io/tls` with the client certificate, for a database that requires mutual TLS.
+                      properties:
+                        name:
+                          description: Name of the Secret.
+                          maxLength: 253
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                          type: string
+                      required:
+                      - name
+                      type: object
                     keepGib:
                       default: 50
                       description: Size limit of the transactions in PostgreSQL, in GiB. Above it, the oldest transactions are deleted; 0 disables the limit. Kafka retains events for seven days.
@@ -1432,7 +1524,7 @@ spec:
                           type: object
                       type: object
                     secret:
-                      description: A Secret in the same namespace with the address and credentials of the database. The key `url` holds a URL such as `postgres://user:password@host/database?sslmode=require`. For Kafka, the key `client.properties` holds the client settings instead. The optional key `ca.crt` holds the CA certificate; for Kafka, refer to it with `ssl.ca.location=/etc/bizra/store/ca.crt`.
+                      description: A Secret in the same namespace with the address and credentials of the database. The key `url` holds a URL such as `postgres://user:password@host/database?sslmode=verify-full`. For Kafka, the key `client.properties` holds the client settings instead, unless `bootstrapServers` is set. The optional key `ca.crt` holds a CA to trust in addition to the public ones.
                       properties:
                         name:
                           description: Name of the Secret.
@@ -1480,11 +1572,20 @@ spec:
                         type: object
                       maxItems: 32
                       type: array
+                    urlKey:
+                      description: The key of `secret` that holds the URL. Defaults to `url`. The Secrets of `CloudNativePG` have the key `uri`.
+                      maxLength: 253
+                      minLength: 1
+                      pattern: ^[-._a-zA-Z0-9]+$
+                      type: string
                   required:
                   - name
                   - secret
                   - sink
                   type: object
+                  x-kubernetes-validations:
+                  - message: bootstrapServers applies only to Kafka, and urlKey only to the other sinks; remove the field
+                    rule: 'self.sink == ''Kafka'' ? !has(self.urlKey) : !has(self.bootstrapServers)'
                 maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
@@ -1715,6 +1816,11 @@ spec:
                   type: object
                 maxItems: 32
                 type: array
+              tracesCa:
+                description: PEM certificates of CAs that are trusted for an `https` address in `tracesEndpoint`, in addition to the public ones. The pods of nodes use no Secrets, so the certificates are given inline.
+                maxLength: 16384
+                pattern: '-----BEGIN CERTIFICATE-----'
+                type: string
               tracesEndpoint:
                 description: OTLP/gRPC address of a trace collector, including the port, such as `http://collector.tracing:4317`. The nodes export spans for blocks, and for transactions whose clients record a trace. If unset, no spans are exported.
                 maxLength: 512

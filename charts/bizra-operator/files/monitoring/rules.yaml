@@ -131,7 +131,7 @@ groups:
           description: "For 15 minutes, the node has been out of sync or, if it is a validator, unable to vote. The operator repairs faults that a restart can fix."
           runbook_url: docs/runbooks/stuck-node.md
       - alert: BizraMetricsAbsent
-        expr: up{job=~"bizra-node|bizra-projection"} == 0
+        expr: up{job=~"bizra-node|bizra-projection|bizra-gateway"} == 0
         for: 10m
         labels:
           severity: warning
@@ -236,6 +236,35 @@ groups:
           summary: "The read model of {{ $labels.pod }} differs from the chain"
           description: "Accounts in the read model differ from those that a node reports at the same height."
           runbook_url: docs/runbooks/projection-behind.md
+      - alert: BizraGatewayFailing
+        expr: |
+          sum by (namespace, network) (rate(envoy_http_downstream_rq_xx{job="bizra-gateway",envoy_http_conn_manager_prefix="edge",envoy_response_code_class="5"}[5m]))
+          > 0.05 * sum by (namespace, network) (rate(envoy_http_downstream_rq_xx{job="bizra-gateway",envoy_http_conn_manager_prefix="edge"}[5m]))
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The gateway of {{ $labels.network }} fails more than 5% of requests"
+          description: "Clients receive status 500 or above, because nodes are unavailable or do not respond in time."
+          runbook_url: docs/runbooks/gateway.md
+      - alert: BizraGatewayKeysUnavailable
+        expr: increase(envoy_http_jwt_authn_jwks_fetch_failed{job="bizra-gateway"}[2m]) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Gateway {{ $labels.pod }} cannot fetch the keys of its token issuer"
+          description: "The gateway rejects every token that needs these keys."
+          runbook_url: docs/runbooks/gateway.md
+      - alert: BizraGatewayLimitsUnshared
+        expr: increase(envoy_cluster_ratelimit_failure_mode_allowed{job="bizra-gateway"}[5m]) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Gateway {{ $labels.pod }} cannot reach the shared rate-limit counters"
+          description: "Each gateway pod enforces the limit separately, so clients can exceed it."
+          runbook_url: docs/runbooks/gateway.md
       - alert: BizraQuorumLost
         expr: bizra_operator_trouble{condition="QuorumSafe"} == 1
         for: 5m

@@ -484,6 +484,7 @@ impl Planner<'_> {
                 image: &image,
                 component: self.component(),
                 history: self.history(),
+                traces_ca: self.observed.network.as_ref().and_then(|network| network.spec.traces_ca.as_deref()),
                 traces: self.observed.network.as_ref().and_then(|network| network.spec.traces_endpoint.as_deref()),
                 restarts: self.observed.network.as_ref().map_or(&[], |network| &network.spec.restarts),
                 platform: self.observed.platform,

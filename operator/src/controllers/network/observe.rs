@@ -29,7 +29,7 @@ use crate::{
         ownership::{Ownership, ownership},
         quorum::{self, PodSummary},
     },
-    probe::ReportedStatus,
+    probe::{ReportedStatus, projection::store_error},
     resources::{
         config_map,
         gateway::{self, Role},
@@ -89,6 +89,8 @@ pub struct Observed {
     /// The projections' pods. Read only if a projection is unavailable, or if there is neither a genesis nor a node
     /// yet.
     pub projection_pods: Vec<Pod>,
+    /// Why those of them that are running cannot write to their stores, by pod name.
+    pub store_errors: BTreeMap<String, String>,
     /// The CAs: one, or two during a rotation.
     pub authorities: Vec<StoredAuthority>,
     /// The name and error of a CA Secret that cannot be read.
@@ -204,10 +206,21 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
         clients_policy: wanted(one, &names::clients_policy(&name), "the network policy", has_clients_policy).await?,
         gateway: gateway(cached, network).await.map_err(|error| error.to_string()),
         projections: projections.map_err(|error| error.to_string()),
+        store_errors: store_errors(&projection_pods).await,
         projection_pods,
         authorities,
         unreadable_authority,
     })
+}
+
+async fn store_errors(pods: &[Pod]) -> BTreeMap<String, String> {
+    let is_unready = |pod: &&Pod| {
+        let mut containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
+        containers
+            .any(|container| !container.ready && container.state.as_ref().is_some_and(|now| now.running.is_some()))
+    };
+    let asked = pods.iter().filter(is_unready).map(async |pod| Some((pod.name_any(), store_error(pod).await?)));
+    futures::future::join_all(asked).await.into_iter().flatten().collect()
 }
 
 /// Reads the network's CAs, and the error of any unreadable CA Secret. Secrets are not watched and a growing network is

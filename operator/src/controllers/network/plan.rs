@@ -382,7 +382,14 @@ impl Planner<'_> {
     fn projections(&mut self, default_image: &ImageSpec) -> Result<(), ReconcileError> {
         let observed = self.observed;
         let Ok(live) = &observed.projections else { return Ok(()) };
-        let mut wanted = projection::parts(self.network, &self.name, &self.namespace, observed.platform, default_image);
+        let mut wanted = projection::parts(
+            self.network,
+            &self.name,
+            &self.namespace,
+            &observed.operator_namespace,
+            observed.platform,
+            default_image,
+        );
         if let Some(good) =
             self.plan.roll.as_ref().and_then(|roll| roll.good.as_ref().filter(|good| **good != roll.target))
         {

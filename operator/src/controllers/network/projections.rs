@@ -94,13 +94,17 @@ pub(super) fn with_previous_genesis(observed: &Observed) -> Option<&Pod> {
     })
 }
 
-/// Why a projection's pod is not running, according to the scheduler, its termination message or its kubelet.
+/// Why a projection does not write, according to the scheduler, its kubelet, its termination message or itself.
 fn failure(observed: &Observed, projection: &str) -> Option<String> {
     let is_own = |pod: &&Pod| pod::label(&pod.metadata, labels::COMPONENT) == Some(projection);
-    observed.projection_pods.iter().filter(is_own).filter_map(|pod| pod.status.as_ref()).find_map(|status| {
+    observed.projection_pods.iter().filter(is_own).find_map(|pod| {
+        let status = pod.status.as_ref()?;
         let unscheduled = status.conditions.iter().flatten().find(|one| one.reason.as_deref() == Some("Unschedulable"));
         let container = || status.container_statuses.iter().flatten().find_map(container_failure);
-        unscheduled.and_then(|condition| condition.message.clone()).or_else(container)
+        unscheduled
+            .and_then(|condition| condition.message.clone())
+            .or_else(container)
+            .or_else(|| observed.store_errors.get(&pod.name_any()).cloned())
     })
 }
 
@@ -176,6 +180,15 @@ mod tests {
         });
         observed.projections.as_mut().unwrap().deployments.push(serde_json::from_value(deployment).unwrap());
         assert_eq!(readiness(&network(), &observed).1, Reason::new("Failing", "sql: no service account"));
+    }
+
+    #[test]
+    fn the_condition_names_the_error_of_a_store_that_is_down() {
+        let mut observed = fixtures::network_observed();
+        let pod = json!({"metadata": {"name": "sql-1", "labels": {labels::COMPONENT: "sql"}}, "status": {}});
+        observed.projection_pods = vec![serde_json::from_value(pod).unwrap()];
+        observed.store_errors.insert("sql-1".to_owned(), "Connection refused".to_owned());
+        assert_eq!(readiness(&network(), &observed).1, Reason::new("Failing", "sql: Connection refused"));
     }
 
     #[test]

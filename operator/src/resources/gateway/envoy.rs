@@ -3,10 +3,13 @@
 //! Each route defines its cluster, its timeout and the token scope that it requires, so there is no second list of
 //! paths to keep in sync.
 
+mod authentication;
+
 use serde_json::{Value, json};
 
+use self::authentication::{Scope, keys, requirement, tokens};
 use crate::{
-    api::{AuthenticationSpec, GatewaySpec, Network},
+    api::{GatewaySpec, Network},
     resources::{names, platform::Platform},
 };
 
@@ -14,6 +17,8 @@ use crate::{
 pub const CONFIG_DIR: &str = "/etc/envoy/config";
 /// Where the certificate is mounted.
 pub const TLS_DIR: &str = "/etc/envoy/tls";
+/// Where the issuer's CA certificate is mounted.
+pub const ISSUER_CA_DIR: &str = "/etc/envoy/issuer";
 /// Name of the configuration file.
 pub const FILE: &str = "envoy.json";
 /// Name of the file that references the certificate. Envoy watches only certificates that such a file references.
@@ -56,26 +61,6 @@ const NO_COLLECTOR: &str = "nowhere";
 const EXPLORER: &str = "/explorer";
 const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const JWT: &str = "envoy.filters.http.jwt_authn";
-
-/// The scope that a token must have.
-#[derive(Clone, Copy)]
-enum Scope {
-    Read,
-    Events,
-    Submit,
-    Stream,
-}
-
-impl Scope {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Read => "read",
-            Self::Events => "events",
-            Self::Submit => "tx:submit",
-            Self::Stream => "tx:stream",
-        }
-    }
-}
 
 /// Adds the `@type` field to a configuration.
 fn typed(type_: &str, mut fields: Value) -> Value {
@@ -274,37 +259,6 @@ fn tracing(network: &Network, name: &str) -> Value {
     }})
 }
 
-/// The JWT configuration: which requests need a token, and which issuer is trusted.
-fn tokens(authentication: &AuthenticationSpec) -> Value {
-    let AuthenticationSpec { issuer, audiences, jwks_uri, public_explorer } = authentication;
-    // A request that matches no rule would not need a token.
-    let mut rules = vec![json!({"match": {"prefix": "/"}, "requires": {"provider_name": "issuer"}})];
-    if *public_explorer {
-        rules.insert(0, json!({"match": {"prefix": EXPLORER}}));
-    }
-    json!({
-        "providers": {"issuer": {
-            "issuer": issuer,
-            "audiences": audiences,
-            "remote_jwks": {
-                "http_uri": {"uri": jwks_uri, "cluster": "keys", "timeout": "2s"},
-                // Envoy does not refetch the keys when it sees an unknown one.
-                "cache_duration": "60s",
-                "async_fetch": {"fast_listener": true},
-                "retry_policy": {"num_retries": 3},
-            },
-            // By default Envoy also accepts a query parameter, which would put tokens into every log.
-            "from_headers": [{"name": "authorization", "value_prefix": "Bearer "}],
-            "payload_in_metadata": "payload",
-            "normalize_payload_in_metadata": {"space_delimited_claims": ["scope", "scp"]},
-            "require_expiration": true,
-            "clock_skew_seconds": 30,
-            "claim_to_headers": [{"header_name": USER_HEADER, "claim_name": "sub"}],
-        }},
-        "rules": rules,
-    })
-}
-
 /// The identity that a request is counted against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RateLimitKey {
@@ -460,18 +414,13 @@ impl Route {
             route["idle_timeout"] = json!(STREAM);
             route["max_stream_duration"] = json!({"max_stream_duration": STREAM});
         } else {
+            // Envoy ignores this timeout if the route has any `max_stream_duration`.
             route["timeout"] = json!(self.deadline);
-            route["max_stream_duration"] = json!({"grpc_timeout_header_max": self.deadline});
             route["retry_policy"] = self.retries();
         }
         let mut filters = json!({});
-        if let Some(scope) = self.scope.filter(|_| limit_key == RateLimitKey::User) {
-            filters["envoy.filters.http.rbac"] = typed(
-                "extensions.filters.http.rbac.v3.RBACPerRoute",
-                json!({"rbac": {"rules": {"action": "ALLOW", "policies": {scope.name(): {
-                    "permissions": [{"any": true}], "principals": [allowed(scope)],
-                }}}}}),
-            );
+        if let Some((authentication, scope)) = gateway.authentication.as_ref().zip(self.scope) {
+            filters["envoy.filters.http.rbac"] = requirement(authentication, scope);
         }
         if limit_key != RateLimitKey::of(gateway) {
             let limit = typed(
@@ -516,18 +465,6 @@ impl Route {
         }
         policy
     }
-}
-
-/// Matches tokens with this scope. Issuers use `scope` or `scp`, either space-separated or as a list.
-fn allowed(scope: Scope) -> Value {
-    let claim = |claim: &str| {
-        json!({"sourced_metadata": {"metadata_matcher": {
-            "filter": JWT,
-            "path": [{"key": "payload"}, {"key": claim}],
-            "value": {"list_match": {"one_of": {"string_match": {"exact": scope.name()}}}},
-        }}})
-    };
-    json!({"or_ids": {"ids": [claim("scope"), claim("scp")]}})
 }
 
 /// Formats the gateway's own error responses like those of the nodes. gRPC uses a different format.
@@ -687,25 +624,6 @@ impl<'a> Endpoint<'a> {
             None => Self { host: authority, port: usual, is_tls },
         }
     }
-}
-
-/// Where the issuer publishes its keys.
-fn keys(authentication: &AuthenticationSpec) -> Value {
-    let Endpoint { host, port, is_tls } = Endpoint::of(&authentication.jwks_uri);
-    let mut cluster = cluster("keys", host, port, false);
-    if is_tls {
-        cluster["transport_socket"] = json!({
-            "name": "envoy.transport_sockets.tls",
-            "typed_config": typed("extensions.transport_sockets.tls.v3.UpstreamTlsContext", json!({
-                "sni": host,
-                "common_tls_context": {"validation_context": {
-                    "trusted_ca": {"filename": "/etc/ssl/certs/ca-certificates.crt"},
-                    "match_typed_subject_alt_names": [{"san_type": "DNS", "matcher": {"exact": host}}],
-                }},
-            })),
-        });
-    }
-    cluster
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use k8s_openapi::{
         },
         core::v1::{
             ConfigMap, Container, HTTPGetAction, Lifecycle, LifecycleHandler, PodSpec, PodTemplateSpec, Probe,
-            SecretVolumeSource, SleepAction, TCPSocketAction, TopologySpreadConstraint, Volume, VolumeMount,
+            SleepAction, TCPSocketAction, TopologySpreadConstraint, Volume, VolumeMount,
         },
     },
     apimachinery::pkg::{
@@ -22,27 +22,29 @@ use k8s_openapi::{
 
 use super::{
     Owner, Role,
-    envoy::{CONFIG_DIR, FILE, RATE_LIMIT_PORT, TLS_DIR},
+    envoy::{CONFIG_DIR, FILE, ISSUER_CA_DIR, RATE_LIMIT_PORT, TLS_DIR},
     surroundings::{LIMITS_FILE, REDIS_PORT},
 };
 use crate::{
-    api::{Activity, GatewaySpec, ImageSpec},
+    api::{Activity, GatewaySpec, ImageSpec, SecretReference},
     resources::{
         labels, names,
         node::{complete_image, image_reference, parse_image, pull_policy},
         pod::{config_volume, container_security, modest_resources, mount, port, variable},
-        short_hash, workload,
+        short_hash,
+        workload::{self, CA_KEY, secret_variable, secret_volume},
     },
 };
 
-// Default images. The tests run the same Envoy. The rate-limit service has no releases, so this is the build that ships
-// with Envoy Gateway 1.9.
-const ENVOY: &str = "docker.io/envoyproxy/envoy:distroless-v1.40.2";
-const RATE_LIMIT: &str = "docker.io/envoyproxy/ratelimit:17b1956c";
+// Default images. The tests run the same Envoy and the same commit of the rate-limit service, which has no releases.
+pub(super) const ENVOY: &str = "docker.io/envoyproxy/envoy:distroless-v1.40.2";
+pub(super) const RATE_LIMIT: &str = "docker.io/envoyproxy/ratelimit:3fb70258";
 const REDIS: &str = "docker.io/library/redis:7.4";
 
 /// Where the rate-limit service looks for its file.
 const LIMITS_DIR: &str = "/etc/limits/bizra/config";
+/// Where it finds the CA certificate of an external Redis.
+const REDIS_CA_DIR: &str = "/etc/limits/redis";
 /// Port of its health check.
 const LIMITS_HEALTH_PORT: u16 = 8080;
 /// A terminating pod keeps receiving requests until its removal has propagated.
@@ -60,18 +62,17 @@ pub(super) fn deployments(
     let most = gateway.max_replicas.unwrap_or(gateway.replicas).max(gateway.replicas);
     let gateways = running.unwrap_or(gateway.replicas).clamp(gateway.replicas, most);
     let file = || config_volume("config", names::gateway(owner.name), None);
-    let certificate = gateway.tls.as_ref().map(|tls| Volume {
-        name: "tls".to_owned(),
-        secret: Some(SecretVolumeSource {
-            secret_name: Some(tls.secret.name.clone()),
-            ..SecretVolumeSource::default()
-        }),
-        ..Volume::default()
-    });
     let deployment = |role: &Role| {
         let (replicas, container, volumes) = match role {
-            Role::Gateway => (gateways, envoy(gateway), std::iter::once(file()).chain(certificate.clone()).collect()),
-            Role::RateLimit => (2, rate_limit(owner, gateway), vec![file()]),
+            Role::Gateway => {
+                let certificate = gateway.tls.as_ref().map(|tls| secret_volume("tls", &tls.secret, &[]));
+                let issuer = issuer_ca(gateway).map(|secret| secret_volume("issuer", secret, &[CA_KEY]));
+                (gateways, envoy(gateway), [Some(file()), certificate, issuer].into_iter().flatten().collect())
+            }
+            Role::RateLimit => {
+                let redis = redis_ca(gateway).map(|secret| secret_volume("redis", secret, &[CA_KEY]));
+                (2, rate_limit(owner, gateway), std::iter::once(file()).chain(redis).collect())
+            }
             Role::Redis => (1, redis(gateway), Vec::new()),
         };
         // A hibernated network has no nodes to route to.
@@ -79,6 +80,14 @@ pub(super) fn deployments(
         deploy(owner, *role, replicas, config, workload::pod(owner, &gateway.workload, container), volumes)
     };
     roles.iter().map(deployment).collect()
+}
+
+fn issuer_ca(gateway: &GatewaySpec) -> Option<&SecretReference> {
+    gateway.authentication.as_ref()?.ca_secret.as_ref()
+}
+
+fn redis_ca(gateway: &GatewaySpec) -> Option<&SecretReference> {
+    gateway.rate_limit.redis_tls.as_ref()?.ca_secret.as_ref()
 }
 
 /// Builds a Deployment whose pods are replaced one at a time when their configuration changes.
@@ -163,6 +172,7 @@ fn envoy(gateway: &GatewaySpec) -> Container {
     let config = format!("{CONFIG_DIR}/{FILE}");
     let arguments = ["--config-path", &config, "--disable-hot-restart", "--log-level", "warning"];
     let tls = gateway.tls.is_some().then(|| mount("tls", TLS_DIR, true));
+    let issuer = issuer_ca(gateway).map(|_| mount("issuer", ISSUER_CA_DIR, true));
     Container {
         args: Some(arguments.map(str::to_owned).into()),
         ports: Some(vec![
@@ -180,7 +190,7 @@ fn envoy(gateway: &GatewaySpec) -> Container {
             ..Lifecycle::default()
         }),
         resources: Some(gateway.resources.clone().unwrap_or_else(|| modest_resources("250m", "256Mi"))),
-        volume_mounts: Some(std::iter::once(mount("config", CONFIG_DIR, true)).chain(tls).collect()),
+        volume_mounts: Some(std::iter::once(mount("config", CONFIG_DIR, true)).chain(tls).chain(issuer).collect()),
         ..container("envoy", &gateway.image, ENVOY, &["envoy"])
     }
 }
@@ -205,15 +215,26 @@ fn rate_limit(owner: &Owner<'_>, gateway: &GatewaySpec) -> Container {
         // Cache clients that are over their limit, to avoid querying Redis again.
         ("LOCAL_CACHE_SIZE_IN_BYTES", "1048576".to_owned()),
     ];
+    let external = [
+        gateway
+            .rate_limit
+            .redis_password_secret
+            .as_ref()
+            .map(|secret| secret_variable("REDIS_AUTH", secret, "password")),
+        gateway.rate_limit.redis_tls.as_ref().map(|_| variable(("REDIS_TLS", "true".to_owned()))),
+        redis_ca(gateway).map(|_| variable(("REDIS_TLS_CACERT", format!("{REDIS_CA_DIR}/{CA_KEY}")))),
+    ];
+    let limits = VolumeMount {
+        sub_path: Some(LIMITS_FILE.to_owned()),
+        ..mount("config", &format!("{LIMITS_DIR}/{LIMITS_FILE}"), true)
+    };
+    let ca = redis_ca(gateway).map(|_| mount("redis", REDIS_CA_DIR, true));
     Container {
-        env: Some(settings.map(variable).into()),
+        env: Some(settings.map(variable).into_iter().chain(external.into_iter().flatten()).collect()),
         ports: Some(vec![port("grpc", RATE_LIMIT_PORT)]),
         readiness_probe: Some(probe("/healthcheck", LIMITS_HEALTH_PORT)),
         resources: Some(modest_resources("50m", "128Mi")),
-        volume_mounts: Some(vec![VolumeMount {
-            sub_path: Some(LIMITS_FILE.to_owned()),
-            ..mount("config", &format!("{LIMITS_DIR}/{LIMITS_FILE}"), true)
-        }]),
+        volume_mounts: Some(std::iter::once(limits).chain(ca).collect()),
         ..container("rate-limit", &gateway.rate_limit.image, RATE_LIMIT, &["/bin/ratelimit"])
     }
 }

@@ -31,8 +31,21 @@ async fn apply_secret(scenario: &Scenario, name: &str, data: Value) -> Outcome {
     Ok(())
 }
 
+/// Writes the two Secrets as `CloudNativePG` does.
 async fn set_database_url(scenario: &Scenario, url: &str, ca: &str) -> Outcome {
-    apply_secret(scenario, "chain-store", json!({"url": format!("{url}?sslmode=require"), "ca.crt": ca})).await
+    apply_secret(scenario, "chain-ca", json!({"ca.crt": ca, "ca.key": "not for clients"})).await?;
+    apply_secret(scenario, "chain-store", json!({"uri": url, "username": "bizra"})).await
+}
+
+fn network_with_database(chain_id: &str) -> Result<Value, ScenarioError> {
+    let mut network = small_network(chain_id)?;
+    network["spec"]["service"] = json!({"type": "NodePort"});
+    network["spec"]["projections"] = json!([{
+        "name": "sql", "sink": "PostgreSQL", "secret": {"name": "chain-store"},
+        "urlKey": "uri", "caSecret": {"name": "chain-ca"},
+        "resources": {"requests": {"cpu": "0.02", "memory": "64Mi"}},
+    }]);
+    Ok(network)
 }
 
 /// Waits until the `ProjectionsReady` condition has this reason and its message contains `fragment`.
@@ -51,15 +64,10 @@ async fn wait_projections(scenario: &Scenario, reason: &str, fragment: &str) -> 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_chain_is_projected_as_soon_as_the_database_password_is_correct() -> Outcome {
     let scenario = Scenario::start("read-models").await?;
-    let mut network = small_network("read-models-1")?;
-    network["spec"]["service"] = json!({"type": "NodePort"});
-    network["spec"]["projections"] = json!([{
-        "name": "sql", "sink": "PostgreSQL", "secret": {"name": "chain-store"},
-        "resources": {"requests": {"cpu": "0.02", "memory": "64Mi"}},
-    }]);
+    let network = network_with_database("read-models-1")?;
     scenario.apply(&network).await?;
     scenario.wait_ready(NETWORK, 120).await?;
-    wait_projections(&scenario, "Failing", "chain-store").await?;
+    wait_projections(&scenario, "Failing", "chain-").await?;
 
     let hosts = scenario.service_urls(NETWORK, "http").await?;
     let address = own_address(hosts[0].trim_start_matches("http://"));
@@ -114,5 +122,24 @@ async fn a_chain_is_projected_as_soon_as_the_database_password_is_correct() -> O
             Ok(if left.is_empty() { Ok(()) } else { Err(left.join(", ")) })
         })
         .await?;
+    scenario.remove().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "waits for a projection to become unready; make test-all runs it"]
+async fn the_condition_names_the_cause_while_the_database_is_down() -> Outcome {
+    let scenario = Scenario::start("store-down").await?;
+    scenario.apply(&network_with_database("store-down-1")?).await?;
+    scenario.apply_readers(json!({"replicas": 1})).await?;
+    scenario.wait_ready(NETWORK, 120).await?;
+    let address = own_address(scenario.service_urls(NETWORK, "http").await?[0].trim_start_matches("http://"));
+    let mut database = tokio::task::block_in_place(|| Postgres::start_at(address));
+    set_database_url(&scenario, &database.url(), &std::fs::read_to_string(database.ca()).unwrap()).await?;
+    wait_projections(&scenario, "InSync", "all projections").await?;
+
+    database.kill();
+    wait_projections(&scenario, "Failing", "Connection refused").await?;
+    tokio::task::block_in_place(|| database.resume());
+    wait_projections(&scenario, "InSync", "all projections").await?;
     scenario.remove().await
 }

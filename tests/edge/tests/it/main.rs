@@ -5,4 +5,6 @@ mod fairness;
 mod gateway;
 mod hydra;
 mod keys;
+mod nginx;
+mod services;
 mod streams;
