@@ -2,7 +2,7 @@
 #
 #   docker build -t bizra .                                        builds from source
 #   docker buildx build --platform linux/amd64,linux/arm64 ...     builds for both architectures
-#   buildah bud --build-arg BINARIES=prebuilt ...                  uses the binaries in the context's prebuilt/
+#   buildah bud --build-arg BINARIES=prebuilt ...                  uses the context's prebuilt/ and ca-certificates.crt
 #   ... --build-arg BASE_IMAGE=...                                 uses another base with glibc and libstdc++
 #
 # The last stage runs no command, so the base image needs no shell or tools.
@@ -22,8 +22,10 @@ RUN image/build.sh /programs $TARGETARCH
 
 FROM scratch AS binaries-prebuilt
 COPY prebuilt /programs
+COPY ca-certificates.crt /etc/ssl/certs/
 
-FROM binaries-${BINARIES} AS binaries
+# buildah 1.28 ignores the default of an ARG when it determines which stages to build.
+FROM binaries-${BINARIES:-source} AS binaries
 
 FROM ${BASE_IMAGE}
 ARG VERSION=0.1.0
@@ -32,6 +34,8 @@ LABEL org.opencontainers.image.title="bizra" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}"
 COPY --from=binaries /programs /usr/local/bin
+# The base image has no CA certificates.
+COPY --from=binaries /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 # A numeric ID, so that the kubelet can verify that the user is not root.
 USER 65532:65532
 ENTRYPOINT ["/usr/local/bin/bizra-node"]

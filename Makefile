@@ -77,7 +77,7 @@ test-unit: binaries ## Run the Rust tests that need no cluster, only an API serv
 
 .PHONY: test-edge
 test-edge: binaries ## Test the gateway with a real Envoy, rate-limit service, Redis and identity provider
-	@scripts/step.sh test-edge tests/with.sh edge hydra -- tests/cargo-test.sh --test edge -- --include-ignored
+	@scripts/step.sh test-edge tests/with.sh edge hydra nginx -- tests/cargo-test.sh --test edge -- --include-ignored
 
 .PHONY: e2e-projections
 e2e-projections: setup ## Project a chain into five real stores with KILLS=50 kills, compare all data, and test the explorer in a browser
@@ -86,6 +86,12 @@ e2e-projections: setup ## Project a chain into five real stores with KILLS=50 ki
 .PHONY: test-compiled
 test-compiled: setup ## Run the node's tests with RocksDB and the allocator compiled, as in the release image
 	@scripts/step.sh test-compiled tests/compiled.sh
+
+.PHONY: test-dockerfile
+test-dockerfile: setup ## Build the Dockerfile from source with buildah, and run the demo with that image (an hour)
+	@scripts/packages.sh tests/image/packages.txt
+	@scripts/step.sh build-dockerfile scripts/as-root.sh tests/image/from-source.sh $(CARGO_TARGET_DIR)/from-source.tar "$$(rustc --print sysroot)"
+	@trap scripts/demo-down.sh EXIT; BIZRA_IMAGE_ARCHIVE=$(CARGO_TARGET_DIR)/from-source.tar scripts/demo.sh
 
 .PHONY: test-e2e
 test-e2e: ## Run the end-to-end scenarios that make test runs
@@ -277,9 +283,9 @@ bench-operator: build-dist ## Compare the operator with a minimal Go operator at
 		--peer "$$(bench/operator/peer/build.sh)" $(if $(QUICK),--quick)
 
 .PHONY: mutate-crs
-mutate-crs: setup ## Edit every field of every resource TRANSITIONS=1000 times on a real API server; SEED=n replays a run; JSON in target/mutate/
+mutate-crs: setup ## Edit every field of every resource TRANSITIONS=2000 times on a real API server; SEED=n replays a run; JSON in target/mutate/
 	@scripts/step.sh build-mutate-crs cargo build --release --locked --workspace --bin bizra-mutate-crs
-	@BIZRA_CLUSTER_BIN=$$(tools/cluster/build.sh) $(BIN)/bizra-mutate-crs --transitions $(or $(TRANSITIONS),1000) $(if $(SEED),--seed $(SEED))
+	@BIZRA_CLUSTER_BIN=$$(tools/cluster/build.sh) $(BIN)/bizra-mutate-crs --transitions $(or $(TRANSITIONS),2000) $(if $(SEED),--seed $(SEED))
 
 .PHONY: cluster-up
 cluster-up: ## Start the embedded five-node Kubernetes, or the one that CLUSTER names

@@ -7,6 +7,7 @@
 #   kind, k3d, minikube   a dedicated cluster named bizra, created with that tool
 #   existing              the cluster in KUBECONFIG; it is never started or stopped, and its nodes pull BIZRA_IMAGE
 #
+# BIZRA_IMAGE_ARCHIVE names an archive of BIZRA_IMAGE that is loaded instead of building one.
 # Setting KUBECONFIG alone does not select a cluster: most shells set it, and it may point to production.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -15,7 +16,7 @@ cache=${BIZRA_CACHE:-$HOME/.cache/bizra}
 image=${BIZRA_IMAGE:-localhost/bizra:dev}
 cluster=${CLUSTER:-embedded}
 command=${1:-}
-archive=$cache/image/bizra.tar
+archive=${BIZRA_IMAGE_ARCHIVE:-$cache/image/bizra.tar}
 # The kubeconfig of a kind, k3d or minikube cluster.
 own=$cache/$cluster/kubeconfig
 
@@ -23,6 +24,7 @@ fail() { echo "cluster.sh: $*" >&2; exit 1; }
 
 # make_image: builds the image archive for the nodes. Without apt, Docker builds the image from source.
 make_image() {
+    [[ -z ${BIZRA_IMAGE_ARCHIVE:-} ]] || return 0
     # Create the directory before root does, so that the user can write to it.
     mkdir -p "$(dirname "$archive")"
     if command -v apt-get >/dev/null; then

@@ -28,7 +28,7 @@ else
     helm=${BIZRA_HELM:-helm}
 fi
 # Annotate the pod with the binary's hash, so that a new image under the same tag restarts the operator.
-revision=$(sha256sum "${CARGO_TARGET_DIR:-$root/target}/release/bizra-image" | cut -c 1-12)
+revision=$(sha256sum "${BIZRA_IMAGE_ARCHIVE:-${CARGO_TARGET_DIR:-$root/target}/release/bizra-image}" | cut -c 1-12)
 echo "helm upgrade --install bizra charts/bizra-operator --namespace bizra-system --create-namespace"
 "$root/scripts/step.sh" helm "$helm" upgrade --install bizra "$root/charts/bizra-operator" \
     --namespace bizra-system --create-namespace --wait --timeout 600s \

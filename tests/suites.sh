@@ -67,7 +67,7 @@ suite_all() {
     step argocd tests/with.sh cluster edge argocd -- $cargo_test --test api_server -- --ignored argocd::
     step flux tests/with.sh cluster flux -- $cargo_test --test api_server -- --ignored flux::
 
-    step edge tests/with.sh edge hydra -- $cargo_test --test edge -- --include-ignored
+    step edge tests/with.sh edge hydra nginx -- $cargo_test --test edge -- --include-ignored
     step monitoring tests/with.sh edge postgres prometheus jaeger -- $cargo_test --test monitoring -- --include-ignored
     step stores tests/projections/all.sh
 
@@ -80,6 +80,7 @@ suite_all() {
     step e2e-ipv6 make e2e-ipv6
     step e2e-newest env BIZRA_CLUSTER_SOURCE=1 BIZRA_LOGS=1 tests/e2e/test.sh ordinary resilience::
 
+    step dockerfile make test-dockerfile
     step compiled-node tests/compiled.sh
     step image-faults tests/compiled.sh image --kills 60 --cuts 25 --flips 40
 }

@@ -26,7 +26,8 @@ mkdir -p "$cache/image" "$(dirname "$archive")"
 exec 9>"$cache/image/lock"
 flock 9
 
-packages=(base-files ca-certificates libc6 libgcc-s1 libstdc++6 netbase tzdata)
+# Only packages that the Dockerfile's default base has too, so that no test depends on a file that the shipped image lacks.
+packages=(base-files libc6 libgcc-s1 libstdc++6 tzdata)
 recipe=$(sha256sum <"${BASH_SOURCE[0]}" | cut -c 1-16)
 key=$(sha256sum "$program" "$root/Dockerfile" | awk '{print $1}' |
     { cat; echo "$recipe $name ${BASE_IMAGE:-}"; } | sha256sum | cut -c 1-32)
@@ -53,9 +54,8 @@ unpack_base() {
         dpkg-deb --extract "$package" "$1"
     done
     # Do the work of the packages' install scripts, which did not run.
-    cat "$1"/usr/share/ca-certificates/mozilla/*.crt >"$1/etc/ssl/certs/ca-certificates.crt"
-    printf 'root:x:0:0:root:/:/sbin/nologin\nbizra:x:65532:65532:bizra:/:/sbin/nologin\n' >"$1/etc/passwd"
-    printf 'root:x:0:\nbizra:x:65532:\n' >"$1/etc/group"
+    printf 'root:x:0:0:root:/:/sbin/nologin\n' >"$1/etc/passwd"
+    printf 'root:x:0:\n' >"$1/etc/group"
     mkdir -p "$1/tmp" && chmod 1777 "$1/tmp"
     rm -rf "$1"/usr/share/{doc,info,lintian,locale,man} "$1"/usr/lib/*/gconv "$1"/usr/share/zoneinfo/right
 }
@@ -91,6 +91,7 @@ fi
 
 echo "building the image $name" >&2
 "$root/image/lay-out.sh" "$program" "$work/context/prebuilt"
+cp /etc/ssl/certs/ca-certificates.crt "$work/context/"
 quietly "${buildah[@]}" bud --isolation chroot --pull=false --file "$root/Dockerfile" --build-arg "BASE_IMAGE=$base" \
     --build-arg BINARIES=prebuilt --timestamp 0 --tag "$name" "$work/context"
 rm -f "$archive" "$archive.key"

@@ -1,0 +1,44 @@
+#!/usr/bin/env bash
+# from-source.sh ARCHIVE TOOLCHAIN: builds the Dockerfile with buildah, and writes the image to ARCHIVE. Needs root.
+#
+# No registry is needed: debootstrap makes the base image, as it does for debian:bookworm-slim. The builder image adds
+# the Rust directory TOOLCHAIN, this machine's CA certificates, and only packages that rust:bookworm has too.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+. scripts/cached.sh
+archive=$1 toolchain=$2
+name=${BIZRA_IMAGE:-localhost/bizra:dev}
+
+make_base() {
+    local mirror
+    # shellcheck disable=SC2016 # apt expands it
+    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Codename: bookworm' 'Label: Debian' | sed -n 1p)
+    debootstrap --variant=minbase bookworm "$1" ${mirror:+"$mirror"} >&2
+}
+base=$(echo bookworm minbase | cached debian-base make_base)
+
+mkdir -p "$(dirname "$archive")"
+work=$(mktemp -d "$archive.XXXXXX")
+trap 'rm -rf --one-file-system "$work"' EXIT
+buildah=(buildah --root "$work/storage" --runroot "$work/run" --storage-driver vfs)
+build=("${buildah[@]}" bud --isolation chroot --pull=false)
+
+printf 'FROM scratch\nCOPY . /\n' >"$work/base.Dockerfile"
+"${build[@]}" --file "$work/base.Dockerfile" --tag localhost/base "$base"
+
+mkdir "$work/builder"
+cp -a "$toolchain" "$work/builder/rust"
+cp /etc/ssl/certs/ca-certificates.crt "$work/builder/"
+cat >"$work/builder/Dockerfile" <<'DOCKERFILE'
+FROM localhost/base
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates g++ gcc libc6-dev make perl
+COPY rust /usr/local/rust
+COPY ca-certificates.crt /usr/local/share/ca-certificates/host.crt
+RUN update-ca-certificates
+ENV PATH=/usr/local/rust/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+DOCKERFILE
+"${build[@]}" --tag localhost/builder "$work/builder"
+
+"${build[@]}" --build-arg BASE_IMAGE=localhost/base --build-arg BUILDER_IMAGE=localhost/builder --tag "$name" .
+"${buildah[@]}" push "$name" "docker-archive:$work/image.tar:$name"
+mv "$work/image.tar" "$archive"
