@@ -47,10 +47,24 @@ pub(super) async fn channel(addresses: &str, token: Option<&str>) -> Result<Remo
     for url in urls {
         match endpoint(&url).map_err(CliError::failed)?.connect().await {
             Ok(channel) => return Ok(Remote::new(channel, credentials)),
-            Err(error) => failures.push(format!("cannot reach a node at {url}: {}", root_cause(&error))),
+            Err(error) => {
+                let cause = root_cause(&error);
+                failures.push(format!("cannot reach a node at {url}: {cause}{}", tls_hint(&cause)));
+            }
         }
     }
     Err(CliError::Failed(failures.join("; ")))
+}
+
+/// The remedy for a failed TLS handshake, or nothing.
+fn tls_hint(cause: &str) -> &'static str {
+    if cause.contains("InvalidContentType") {
+        "; the server does not use TLS, so begin the address with http://"
+    } else if cause.contains("UnknownIssuer") {
+        "; set BIZRA_CA to the certificate of the server's CA"
+    } else {
+        ""
+    }
 }
 
 /// Normalizes a user-entered address to a gRPC URL. The address may lack the scheme or port, or include a path.
@@ -158,6 +172,8 @@ mod tests {
         chain(&mut nodes.connect().await.unwrap()).await.unwrap();
         let error = connect("127.0.0.1:1", None).await.unwrap_err().to_string();
         assert!(error.starts_with("cannot reach a node at http://127.0.0.1:1"), "{error}");
+        let error = connect(&node.grpc.replace("http:", "https:"), None).await.unwrap_err().to_string();
+        assert!(error.contains("does not use TLS"), "{error}");
         // The REST port also accepts connections.
         let error = chain(&mut connect(&node.http.to_string(), None).await.unwrap()).await.unwrap_err().to_string();
         assert!(error.contains("gRPC port"), "{error}");
