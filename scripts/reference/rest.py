@@ -19,7 +19,8 @@ START_ATTEMPTS = 3
 TIMEOUT_SECONDS = 60
 PORTS_PER_NODE = 10
 # Validation keywords that are not listed here would be missing from the page, so they are errors.
-SCHEMA_KEYWORDS = {"$ref", "type", "format", "minimum", "items", "description"}
+# A pattern only restates the description of its parameter, so it is not shown.
+SCHEMA_KEYWORDS = {"maximum", "pattern", "$ref", "type", "format", "minimum", "items", "description"}
 OBJECT_KEYWORDS = {"type", "description", "required", "properties", "additionalProperties"}
 
 
@@ -90,6 +91,8 @@ def type_name(schema: Json) -> str:
             name = f"array of {type_name(schema['items'])}"
         elif name == "integer" and schema.get("minimum") == 0:
             name = f"u{schema['format']}" if "format" in schema else "unsigned integer"
+        elif name != "null" and "maximum" in schema:
+            name += f" ({schema['minimum']} to {schema['maximum']})"
         elif name != "null" and "minimum" in schema:
             name += f" (at least {schema['minimum']})"
         names.append(name)

@@ -91,9 +91,10 @@ async fn subscribe(
 ) -> Result<(Subscription<String>, Option<Position>), Problem> {
     let Query(query) = query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
     let position = |text: &str| text.parse::<Position>().map_err(|error| Problem::bad_request(error.to_string()));
+    let first = query.from.as_deref().map(position).transpose()?;
     let (from, after) = match headers.get(LAST_EVENT_ID) {
         Some(id) => (Some(position(id.to_str().unwrap_or_default())?), true),
-        None => (query.from.as_deref().map(position).transpose()?, false),
+        None => (first, false),
     };
     let names = query.types.iter().flat_map(|types| types.split(','));
     let filter = EventFilter::from_names(names).map_err(Problem::bad_request)?;
