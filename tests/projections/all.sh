@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 features=(--features bizra-projections/all-stores)
-cargo build --release --locked --workspace "${features[@]}" --bin bizra-node --bin bizra-projection
+cargo build --release --locked --workspace --features bizra-projection/all-stores --bin bizra-node --bin bizra-projection
 tests/with.sh edge postgres pgbouncer kafka cassandra mongodb prometheus schemathesis browser -- \
     tests/cargo-test.sh "${features[@]}" --test projections -- --include-ignored --test-threads 1
 tests/cargo-test.sh "${features[@]}" --lib -- cassandra:: mongodb:: redis::

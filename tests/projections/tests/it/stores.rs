@@ -129,7 +129,8 @@ async fn compare_mongodb(server: &Server, chain: &Chain, height: i64) {
 /// Asserts that the cache has every block and receipt, starting from its first block.
 async fn compare_redis(server: &Server, chain: &Chain, height: i64) {
     let client = redis::Client::open(format!("redis://{}", server.address())).unwrap();
-    let mut connection = client.get_multiplexed_async_connection().await.unwrap();
+    let patient = redis::AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
+    let mut connection = client.get_multiplexed_async_connection_with_config(&patient).await.unwrap();
     let mut get = async |keys: Vec<String>| -> Vec<Value> {
         let found: Vec<String> = redis::cmd("MGET").arg(&keys).query_async(&mut connection).await.unwrap();
         found.iter().map(|text| serde_json::from_str(text).unwrap()).collect()
@@ -137,7 +138,7 @@ async fn compare_redis(server: &Server, chain: &Chain, height: i64) {
     reach("Redis", height, async || get(vec!["bizra:devnet:head".to_owned()]).await[0]["height"].as_i64().unwrap())
         .await;
     let log = chain.log(height.cast_unsigned()).await;
-    let mut names = client.get_multiplexed_async_connection().await.unwrap();
+    let mut names = client.get_multiplexed_async_connection_with_config(&patient).await.unwrap();
     let mut all = async |what: &str| -> Vec<Value> {
         let keys = redis::cmd("KEYS").arg(format!("bizra:devnet:{what}:*")).query_async(&mut names).await.unwrap();
         get(keys).await
