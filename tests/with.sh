@@ -21,6 +21,7 @@ while [[ $1 != -- ]]; do
         postgres) provide BIZRA_POSTGRES tests/projections/build.sh ;;
         nginx | pgbouncer) provide "BIZRA_${1^^}" tests/debian-server.sh "$1" ;;
         schemathesis) provide BIZRA_SCHEMATHESIS tests/projections/schemathesis.sh ;;
+        s3) provide BIZRA_S3 tests/s3.sh ;;
         mongodb) provide BIZRA_MONGODB tests/projections/mongodb.sh ;;
         kafka | cassandra | opensearch) provide "BIZRA_${1^^}" tests/projections/java.sh "$1" ;;
         prometheus) provide BIZRA_PROMETHEUS tests/monitoring/prometheus.sh ;;

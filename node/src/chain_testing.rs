@@ -23,6 +23,7 @@ use crate::block_store::BlockStore;
 use crate::configuration::LoadedGenesis;
 use crate::configuration::genesis::Member;
 use crate::event_store;
+use crate::snapshot::SnapshotStore;
 use crate::state::{Ledger, LedgerMetrics};
 use crate::storage::Database;
 
@@ -79,6 +80,8 @@ pub(crate) struct TestChain {
     pub(crate) reports: BTreeMap<u64, ConflictingVotes>,
     /// The height whose block is proposed by a validator other than the leader.
     pub(crate) usurped: Option<u64>,
+    /// If set, boundaries name the roots of real snapshots, which are stored here.
+    pub(crate) snapshots: Option<SnapshotStore>,
     /// Not finalized yet.
     pending: Vec<(Block, Vec<Batch>)>,
     pub(crate) folder: tempfile::TempDir,
@@ -118,6 +121,7 @@ impl TestChain {
             // This report would jail a third of the power, so it is rejected.
             reports: BTreeMap::from([(42, conflicting_votes(0, 2))]),
             usurped: None,
+            snapshots: None,
             pending: Vec::new(),
             folder,
         }
@@ -142,6 +146,7 @@ impl TestChain {
             earlier,
             reports,
             usurped,
+            snapshots,
             pending,
             folder,
         } = self;
@@ -168,6 +173,7 @@ impl TestChain {
             earlier,
             reports,
             usurped,
+            snapshots,
             pending,
             folder,
         }
@@ -202,7 +208,9 @@ impl TestChain {
         let ends = named >= (epoch.0 + 1) * EPOCH_BLOCKS;
         let boundary = ends.then(|| {
             let next = self.ledger.validators_of_epoch(epoch.0 + 1).unwrap();
-            Boundary { validators: next.hash(), snapshot: Digest::default(), version: Version(next.version) }
+            let make = |store: &SnapshotStore| store.make(&self.database, epoch.0 * EPOCH_BLOCKS, 0, &false.into());
+            let snapshot = self.snapshots.as_ref().filter(|_| epoch.0 > 0).map(make).transpose().unwrap();
+            Boundary { validators: next.hash(), snapshot: snapshot.unwrap_or_default(), version: Version(next.version) }
         });
         let transactions = self.transactions(height.0);
         // Two batches when there are enough transactions, of two origins.

@@ -17,12 +17,14 @@
 //! | Settings, keys and certificates | [`configuration`], [`identity`] |
 //! | Connection limits, metrics and health | [`connections`], [`monitoring`] |
 //! | Joining a long chain, and pruning old blocks | [`snapshot`], [`retention`], [`history`] |
+//! | Backing up the chain, and restoring it | [`backup`] |
 //! | Keeping the disk from filling | [`volume`] |
 //! | Checking a stopped node, and restarting a chain | [`replay`], [`recovery`] |
 //! | Verifying a chain without running a node | [`light`] |
 
 pub mod api;
 mod background;
+pub mod backup;
 pub mod block_store;
 #[cfg(test)]
 mod chain_testing;

@@ -3,6 +3,7 @@
 use bizra_monitoring::Registry;
 
 use crate::api::GatewayMetrics;
+use crate::backup;
 use crate::connections::ConnectionMetrics;
 use crate::consensus::ConsensusMetrics;
 use crate::mempool::TransactionMetrics;
@@ -25,6 +26,7 @@ pub(crate) fn table() -> Result<String, prometheus::Error> {
     ConnectionMetrics::new(&registry)?;
     p2p::register_metrics(&registry)?;
     retention::register_metrics(&registry)?;
+    backup::register_metrics(&registry, &monitoring::StatusHandle::new(bizra_proto::v1::NodeStatus::default()))?;
     let table = registry.table();
     let mut rows: Vec<&str> = table.lines().filter(|row| !DUPLICATES.iter().any(|name| row.contains(name))).collect();
     // End the last line with a newline.

@@ -18,6 +18,7 @@ use tokio::task::JoinHandle;
 
 use crate::api::admin::{AdminEndpoint, on_demand_fields};
 use crate::api::{Gateway, GatewayError, GatewayMetrics, history_client, ledger_endpoint, serve_grpc, serve_http};
+use crate::backup::{self, BackupService, BackupSettings, BackupSetup, BackupSource};
 use crate::block_store::{BlockReader as _, BlockStore};
 use crate::configuration::{Configuration, ListenConfiguration, LoadedGenesis, SigningConfiguration};
 use crate::connections::{ClientListener, ConnectionMetrics};
@@ -48,6 +49,21 @@ const FOLLOW_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum payloads queued for the driver. Beyond this, clients must retry their submissions.
 const PAYLOADS_WAITING_MAX: usize = 64;
 
+/// The settings of a node that are not in its configuration file.
+#[derive(Clone, Debug)]
+pub struct NodeOptions {
+    /// The protocol versions that it supports and votes for.
+    pub versions: Versions,
+    /// Where it writes a backup.
+    pub backup: Option<BackupSettings>,
+}
+
+impl From<Versions> for NodeOptions {
+    fn from(versions: Versions) -> Self {
+        Self { versions, backup: None }
+    }
+}
+
 /// The parts of a running node, in the order in which they stop.
 pub struct Node {
     shutdown: watch::Sender<bool>,
@@ -58,6 +74,7 @@ pub struct Node {
     network: Network,
     monitoring: MonitoringEndpoint,
     status: StatusHandle,
+    backup: Option<BackupService>,
     pruner: Pruner,
     archives: HistoryService,
     volume: VolumeMonitor,
@@ -70,17 +87,18 @@ impl Node {
     /// Validates and opens everything, and returns once the node participates in the network. On an error, nothing is
     /// left running. `configuration_file` is the source of `configuration`, and is watched for new peers.
     pub async fn start(configuration: Configuration, configuration_file: &Path) -> Result<Self, Termination> {
-        Self::start_with(configuration, configuration_file, Versions::LATEST).await
+        Self::start_with(configuration, configuration_file, Versions::LATEST.into()).await
     }
 
-    /// Like [`Self::start`], with the given protocol versions.
+    /// Like [`Self::start`], with the given options.
     pub async fn start_with(
         configuration: Configuration,
         configuration_file: &Path,
-        versions: Versions,
+        NodeOptions { versions, backup }: NodeOptions,
     ) -> Result<Self, Termination> {
         let history = configuration.history.as_deref().and_then(history_client);
-        let genesis = Arc::new(LoadedGenesis::load(&configuration.genesis_file)?);
+        let (genesis, genesis_file) = LoadedGenesis::load_with_bytes(&configuration.genesis_file)?;
+        let (genesis, genesis_file) = (Arc::new(genesis), bytes::Bytes::from(genesis_file));
         let signer = SignerFolder::open(&configuration.data_dir, &configuration.volume_id)?;
         signer.pin_genesis(genesis.hash)?;
         let restarts = PinnedRestarts::load(&signer, &genesis)?;
@@ -157,6 +175,21 @@ impl Node {
             network: network.handle(),
             status: status.clone(),
         })?;
+        let start_backup = |settings| -> Result<BackupService, Termination> {
+            let source = BackupSource {
+                genesis: Arc::clone(&genesis),
+                genesis_file: genesis_file.clone(),
+                restarts: restarts.clone(),
+                blocks: blocks.clone(),
+                ledger: LedgerReader::new(database.clone()),
+                snapshots: snapshots.clone(),
+            };
+            let failures = backup::register_metrics(&registry, &status).map_err(|error| metrics_error(&error))?;
+            let setup = BackupSetup { settings, source, history: archives.history(), status: status.clone(), failures };
+            Ok(BackupService::start(setup).map_err(ConsensusError::from)?)
+        };
+        // This must precede all pruning.
+        let backup = backup.map(start_backup).transpose()?;
         let retention = Retention::new(configuration.retention, archives.history(), database.clone(), blocks.clone());
         let volume = watch_volume(&retention, &data_dir)?;
         let (fields, measured) = (on_demand_fields(tls.clone(), data_dir.clone()), volume.state());
@@ -258,6 +291,7 @@ impl Node {
             network,
             monitoring,
             status,
+            backup,
             pruner,
             archives,
             volume,
@@ -277,12 +311,12 @@ impl Node {
     pub async fn run(
         configuration: Configuration,
         configuration_file: &Path,
-        versions: Versions,
+        options: NodeOptions,
         stop: impl Future<Output = ()>,
     ) -> Result<(), Termination> {
         let data_dir = configuration.data_dir.clone();
         let folders = DatabaseFolders::new(&data_dir);
-        let result = Self::run_with_restarts(configuration, configuration_file, versions, stop).await;
+        let result = Self::run_with_restarts(configuration, configuration_file, options, stop).await;
         let result = result.map_err(|termination| detect_full_volume(termination, &data_dir));
         if result.as_ref().is_err_and(|termination| termination.reason == ExitReason::DatabaseCorrupt)
             && let Err(error) = folders.mark_corrupt()
@@ -295,12 +329,12 @@ impl Node {
     async fn run_with_restarts(
         mut configuration: Configuration,
         configuration_file: &Path,
-        versions: Versions,
+        options: NodeOptions,
         stop: impl Future<Output = ()>,
     ) -> Result<(), Termination> {
         let mut stop = std::pin::pin!(stop);
         loop {
-            let node = Self::start_with(configuration.clone(), configuration_file, versions).await?;
+            let node = Self::start_with(configuration.clone(), configuration_file, options.clone()).await?;
             let mut signing = node.signing.clone();
             let mut stop_requested = false;
             let until = async {
@@ -329,7 +363,7 @@ impl Node {
             () = self.consensus.ended() => {}
         }
         self.shutdown.send_replace(true);
-        let (consensus, threads) = (self.consensus, (self.pruner, self.volume, self.archives));
+        let (consensus, threads) = (self.consensus, (self.backup, self.pruner, self.volume, self.archives));
         // Joining waits for the driver's current iteration, which may wait for the disk.
         let ended = tokio::task::spawn_blocking(move || {
             let ended = consensus.stop();

@@ -195,6 +195,17 @@ pub fn genesis_hash(file: &[u8]) -> [u8; 32] {
     Sha256::digest(file).into()
 }
 
+/// Derives the secret key of a validator's owner from the operator's seed. The seed has a fixed length and precedes the
+/// name, so different names give different keys, and one key reveals nothing about another.
+pub fn derive_owner_key(seed: &[u8; 32], validator: &str) -> [u8; 32] {
+    Sha256::new()
+        .chain_update(b"bizra/v1/owner-of-validator\0")
+        .chain_update(seed)
+        .chain_update(validator)
+        .finalize()
+        .into()
+}
+
 /// True if `text` is a valid chain ID.
 pub fn is_chain_id(text: &str) -> bool {
     (1..=CHAIN_ID_MAX_BYTES).contains(&text.len())

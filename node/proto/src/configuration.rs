@@ -14,6 +14,10 @@ use crate::port;
 /// Name of the optional file next to `node.toml` that lists the peers that the node trusts as archives, one per line.
 pub const ARCHIVES_FILE: &str = "archives";
 
+/// Name of the optional file next to `node.toml` that lists the peers that write a backup, one per line. The node delays
+/// pruning for them while its volume has room.
+pub const BACKUPS_FILE: &str = "backups";
+
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

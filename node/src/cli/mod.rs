@@ -1,6 +1,7 @@
 //! The command line of `bizra-node`, with one module per command.
 
 pub mod account;
+pub mod backup;
 pub mod blocks;
 mod client;
 pub mod completions;
@@ -90,6 +91,14 @@ Examples:
   # Verify the head of a devnet and store the result for the next run
   bizra-node light --node http://127.0.0.1:27101 --genesis devnet/genesis.json --trust trust.json";
 
+const BACKUP_EXAMPLES: &str = "\
+Examples:
+  # Restore the newest snapshot and the later blocks into a temporary directory
+  bizra-node backup verify s3://ledger/prod --genesis-hash HASH
+
+  # Give a new node the full history
+  bizra-node backup restore s3://ledger/prod --config node.toml --from genesis";
+
 const LOAD_EXAMPLES: &str = "\
 Examples:
   # Submit 2,000 transfers per second to a devnet for 30 seconds
@@ -167,6 +176,9 @@ pub enum Command {
     Replay(replay::ReplayCommand),
     /// Check the integrity of a stopped node's whole database.
     Verify(verify::VerifyCommand),
+    /// Verify or restore a backup.
+    #[command(subcommand, after_help = BACKUP_EXAMPLES)]
+    Backup(Box<backup::BackupCommand>),
     /// Restart a chain that has permanently lost a third or more of its voting power.
     #[command(subcommand)]
     Recover(Box<recover::RecoverCommand>),
@@ -203,6 +215,7 @@ impl Command {
             Self::Proof(command) => command.run().await,
             Self::Replay(command) => command.run(),
             Self::Verify(command) => command.run(),
+            Self::Backup(command) => command.run().await,
             Self::Recover(command) => command.run(),
             Self::ResetDatabase(command) => command.run(),
             Self::Load(command) => command.run().await,

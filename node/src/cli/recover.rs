@@ -8,8 +8,11 @@ use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use bizra_proto::ceremony::{GenesisValidator, derive_owner_key};
 use clap::{Args, Subcommand};
+use ed25519_zebra::SigningKey;
 use serde_json::json;
+use zeroize::Zeroizing;
 
 use super::files;
 use super::genesis::{read_key_report, set_owner};
@@ -31,7 +34,7 @@ pub enum RecoverCommand {
     Draft(DraftArgs),
     /// Show and validate a restart document, and total its signers' power using a survivor's report.
     Show(ShowArgs),
-    /// Sign a restart document with an owner's key.
+    /// Sign a restart document with an owner's key, or with all keys that derive from the operator's seed.
     Sign(SignArgs),
     /// Merge the signatures of several copies of one restart document.
     Join(JoinArgs),
@@ -112,8 +115,11 @@ pub struct SignArgs {
     #[arg(long, value_name = "FILE")]
     pub genesis: PathBuf,
     /// Key file of the owner.
+    #[arg(long, value_name = "FILE", required_unless_present = "seed", conflicts_with = "seed")]
+    pub key: Option<PathBuf>,
+    /// File with the operator's owner seed. Signs for every validator of the document whose owner derives from it.
     #[arg(long, value_name = "FILE")]
-    pub key: PathBuf,
+    pub seed: Option<PathBuf>,
     /// The document hash that the owners agreed on by reading it out to each other. A document with a different hash is
     /// not signed.
     #[arg(long, value_name = "HASH")]
@@ -282,13 +288,35 @@ impl SignArgs {
                 "the document has hash {found}, not the one given with --hash; it is a different document"
             )));
         }
-        let key = owner_key::read(&self.key)?;
-        let owner = owner_key::address(&key);
+        let mut keys = self.key.iter().map(|path| owner_key::read(path)).collect::<Result<Vec<_>, _>>()?;
+        if let Some(path) = &self.seed {
+            keys = derived_owners(path, &checked.document)?;
+        }
+        let owners: Vec<String> = keys.iter().map(|key| owner_key::address(key).to_string()).collect();
         let hash = checked.hash;
-        write(&self.document, &checked.sign(&key).document.to_file(), true)?;
-        let document = json!({ "owner": owner.to_string(), "hash": hash.to_string() });
-        self.output.print(&document, |_| format!("owner {owner} has signed document {hash}"))
+        write(&self.document, &keys.iter().fold(checked, CheckedRestart::sign).document.to_file(), true)?;
+        let document = json!({ "owner": owners.first(), "owners": owners, "hash": hash.to_string() });
+        let lines = owners.iter().map(|owner| format!("owner {owner} has signed document {hash}"));
+        self.output.print(&document, |_| lines.collect::<Vec<_>>().join("\n"))
     }
+}
+
+/// The keys of the document's owners that derive from the seed in this file.
+fn derived_owners(path: &Path, document: &RestartDocument) -> Result<Vec<SigningKey>, CliError> {
+    // A seed has the format of a key.
+    let seed = Zeroizing::new(<[u8; 32]>::from(owner_key::read(path)?));
+    let derive = |validator: &GenesisValidator| {
+        let key = SigningKey::from(*Zeroizing::new(derive_owner_key(&seed, &validator.name)));
+        (validator.owner == Some(owner_key::address(&key).to_string())).then_some(key)
+    };
+    let keys: Vec<SigningKey> = document.validators.iter().filter_map(derive).collect();
+    if keys.is_empty() {
+        let path = path.display();
+        return Err(CliError::Failed(format!(
+            "no owner of the document derives from {path}; it is another chain's seed"
+        )));
+    }
+    Ok(keys)
 }
 
 impl JoinArgs {

@@ -7,11 +7,13 @@ use bizra_simplex::Version;
 use clap::Args;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+use super::backup::CredentialArgs;
 use super::files;
 use super::signals::StopSignals;
 use super::termination::CliError;
+use crate::backup::BackupSettings;
 use crate::configuration::Configuration;
-use crate::node::Node;
+use crate::node::{Node, NodeOptions};
 
 /// Run a node until it receives SIGTERM or Ctrl-C.
 #[derive(Args, Clone, Debug)]
@@ -27,6 +29,16 @@ pub struct RunCommand {
     /// transactions whose `traceparent` header requests sampling.
     #[arg(long, value_name = "URL", env = "BIZRA_TRACES")]
     pub traces: Option<String>,
+    /// Write a continuous backup of the chain to `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `az://CONTAINER/PREFIX` or
+    /// `file:///DIRECTORY`. Use it on a full node, so that no validator holds the bucket's credentials.
+    #[arg(long, value_name = "URL", env = "BIZRA_BACKUP")]
+    pub backup: Option<String>,
+    /// A file to include in the backup, with the owners' seed. Encrypt it first, for example with age.
+    #[arg(long, value_name = "FILE", env = "BIZRA_BACKUP_OWNER_SEED", requires = "backup")]
+    pub backup_owner_seed: Option<PathBuf>,
+    /// The credentials of the backup's bucket.
+    #[command(flatten)]
+    pub credentials: CredentialArgs,
     /// Do not vote to activate a protocol version above this one, so that an upgrade can still be rolled back. The node
     /// follows the chain if other validators activate such a version.
     #[arg(long, value_name = "VERSION", env = "BIZRA_PROTOCOL_VERSION_LIMIT")]
@@ -47,13 +59,16 @@ impl RunCommand {
         }
         raise_file_limit();
         let mut signals = StopSignals::listen().map_err(CliError::failed)?;
-        let Self { config, history, traces, protocol_version_limit, stop_on_stdin_close } = self;
+        let Self { config, history, traces, backup, credentials, protocol_version_limit, stop_on_stdin_close, .. } =
+            self;
+        let owner_seed = self.backup_owner_seed;
+        let backup = backup.map(|url| BackupSettings { bucket: credentials.for_bucket(url), owner_seed });
         let configuration = files::node_configuration(&config)?;
         crate::configuration::warn_about_ignored_settings(&config);
         let configuration = Configuration { history, traces, ..configuration };
         let versions = Versions { limit: protocol_version_limit.map(Version), ..Versions::LATEST };
         let stop = async move { signals.wait_for(stop_on_stdin_close).await };
-        Node::run(configuration, &config, versions, stop).await.map_err(CliError::Stopped)
+        Node::run(configuration, &config, NodeOptions { versions, backup }, stop).await.map_err(CliError::Stopped)
     }
 }
 

@@ -84,10 +84,14 @@ fn stopped(reason: ExitReason, error: &dyn std::fmt::Display) -> CliError {
 }
 
 /// A temporary directory that is removed on drop.
-struct WorkFolder(PathBuf);
+pub(super) struct WorkFolder(PathBuf);
 
 impl WorkFolder {
-    fn create(parent: Option<&Path>) -> std::io::Result<Self> {
+    pub(super) fn path(&self) -> &Path {
+        &self.0
+    }
+
+    pub(super) fn create(parent: Option<&Path>) -> std::io::Result<Self> {
         let parent = parent.map_or_else(std::env::temp_dir, Path::to_owned);
         let folder = parent.join(format!("bizra-replay-{}", std::process::id()));
         std::fs::create_dir(&folder)

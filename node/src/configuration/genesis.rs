@@ -36,9 +36,16 @@ pub struct Member {
 impl LoadedGenesis {
     /// Reads and checks a genesis file.
     pub fn load(path: &Path) -> Result<Self, ConfigurationError> {
+        Ok(Self::load_with_bytes(path)?.0)
+    }
+
+    /// Like [`Self::load`], and also returns the bytes of the file.
+    pub fn load_with_bytes(path: &Path) -> Result<(Self, Vec<u8>), ConfigurationError> {
         let file =
             fs::read(path).map_err(|source| ConfigurationError::GenesisUnreadable { path: path.to_owned(), source })?;
-        Self::parse(&file).map_err(|source| ConfigurationError::Genesis { path: path.to_owned(), source })
+        let genesis =
+            Self::parse(&file).map_err(|source| ConfigurationError::Genesis { path: path.to_owned(), source });
+        Ok((genesis?, file))
     }
 
     /// Checks the bytes of a genesis file.

@@ -336,8 +336,8 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
         if until_status.is_zero() {
             let progress = service.progress();
             driver.pause_ranges(progress.is_some_and(Progress::is_downloading));
-            service.heights(driver.executed(), driver.network_height());
             let kept = history.summary();
+            service.heights(driver.executed(), driver.network_height(), kept.is_next_block_lost);
             driver.set_sources(kept.sources.iter().map(|peer| peer.0).collect());
             publish(&driver, versions.supported, &network, &status, &metrics, progress, &kept);
             status_due = Instant::now() + STATUS_INTERVAL;

@@ -23,6 +23,8 @@ pub struct Summary {
     pub(super) fetched_height: u64,
     /// The next block that this node needs, if every connected peer has reported that it does not keep it.
     pub unavailable_height: Option<u64>,
+    /// True if that is so, even for a node that can replace its database with a snapshot.
+    pub is_next_block_lost: bool,
     /// The peers that may keep that next block, if some peer has pruned it. Otherwise empty.
     pub sources: Vec<PeerId>,
 }
@@ -45,6 +47,11 @@ impl Reports {
         self.0.insert(peer, (retained, now));
     }
 
+    /// The latest block of a peer whose report has not expired.
+    pub(super) fn newest_of(&self, peer: PeerId) -> Option<u64> {
+        self.0.get(&peer).map(|(retained, _)| retained.newest.0)
+    }
+
     /// Drops expired reports, and summarizes the others for a node that keeps `own`.
     pub(super) fn summarize(&mut self, own: Retained, connected: &[Connected], now: Instant) -> Summary {
         self.0.retain(|_, (_, received)| now.saturating_duration_since(*received) < REPORT_LIFETIME);
@@ -63,6 +70,7 @@ impl Reports {
             archived_height: if archive.oldest <= own.oldest { archive.newest.0 } else { 0 },
             fetched_height: archive.newest.0,
             unavailable_height: (is_pruned && sources.is_empty()).then_some(next.0),
+            is_next_block_lost: is_pruned && sources.is_empty(),
             sources,
         }
     }

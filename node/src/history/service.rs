@@ -1,5 +1,6 @@
 //! The thread that asks peers which blocks they keep, and the handle through which other modules read the result.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
@@ -8,7 +9,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bizra_driver::wire::{PeerMessage, RETAINED_QUERY, Retained};
-use bizra_proto::configuration::ARCHIVES_FILE;
+use bizra_proto::configuration::{ARCHIVES_FILE, BACKUPS_FILE};
 use bizra_proto::text;
 use bizra_proto::v1::SyncState;
 use bizra_simplex::types::Height;
@@ -23,6 +24,9 @@ use crate::storage::{Database, StorageError};
 
 /// Interval between two requests to a peer.
 const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Blocks that are kept below the height of a backup node, which may lose its unsynced writes or its volume.
+const BACKUP_MARGIN_BLOCKS: u64 = 8_192;
 
 /// Dependencies and settings of the service.
 pub struct HistorySetup {
@@ -44,6 +48,11 @@ struct Shared {
     reports: Reports,
     summary: Summary,
     waits_for_archive: bool,
+    /// The last block that this node has uploaded, if it writes a backup.
+    uploaded_height: Option<u64>,
+    /// The last known height of each listed peer that writes a backup. It does not expire, because that peer needs the
+    /// later blocks when it returns.
+    backup_heights: BTreeMap<String, u64>,
 }
 
 /// What the node knows about its own and its peers' history. Cheap to clone, and never waits for the disk.
@@ -70,6 +79,19 @@ impl History {
     pub fn prunable_height(&self) -> u64 {
         let shared = self.lock();
         if shared.waits_for_archive { shared.summary.fetched_height } else { u64::MAX }
+    }
+
+    /// Records the last block that this node has uploaded to its backup.
+    pub fn set_uploaded_height(&self, height: u64) {
+        self.lock().uploaded_height = Some(height);
+    }
+
+    /// The highest block that no backup needs from this node any more.
+    pub fn backed_up_height(&self) -> u64 {
+        let shared = self.lock();
+        let of_peers = shared.backup_heights.values().map(|height| height.saturating_sub(BACKUP_MARGIN_BLOCKS));
+        // Two backup nodes do not wait for each other.
+        shared.uploaded_height.or(of_peers.min()).unwrap_or(u64::MAX)
     }
 
     /// Consumes a request or a response about retained blocks. Returns any other message.
@@ -153,7 +175,8 @@ impl Worker {
     fn refresh(&self) -> Result<(), StorageError> {
         let HistorySetup { configuration, configuration_file, network, status, .. } = &self.setup;
         let (own, status) = (self.retained()?, status.current());
-        let archives = listed_archives(&configuration_file.with_file_name(ARCHIVES_FILE))?;
+        let archives = listed_peers(&configuration_file.with_file_name(ARCHIVES_FILE))?;
+        let backups = self.note_backups(listed_peers(&configuration_file.with_file_name(BACKUPS_FILE))?);
         let connected = network.peers().into_iter().filter(|peer| peer.connected);
         let connected: Vec<Connected> =
             connected.map(|peer| Connected { id: peer.id, is_listed: archives.contains(&peer.name) }).collect();
@@ -180,10 +203,25 @@ impl Worker {
         }
 
         let (senders, request) = (network.senders(), PeerMessage::FetchBoundaries(RETAINED_QUERY).encode());
-        for peer in connected.iter().filter(|peer| peer.is_listed || !is_in_sync) {
+        for peer in connected.iter().filter(|peer| peer.is_listed || backups.contains(&peer.id) || !is_in_sync) {
             senders.request(peer.id, request.clone());
         }
         Ok(())
+    }
+
+    /// Updates the heights of the peers with these names, which write backups, and returns those peers.
+    fn note_backups(&self, names: Vec<String>) -> Vec<PeerId> {
+        let mut peers = self.setup.network.peers();
+        peers.retain(|peer| names.contains(&peer.name));
+        let mut shared = self.history.lock();
+        let height = |name: String| {
+            let reported =
+                peers.iter().find(|peer| peer.name == name).and_then(|peer| shared.reports.newest_of(peer.id));
+            let height = reported.or(shared.backup_heights.get(&name).copied()).unwrap_or(0);
+            (name, height)
+        };
+        shared.backup_heights = names.into_iter().map(height).collect();
+        peers.iter().map(|peer| peer.id).collect()
     }
 
     /// The blocks that this node keeps with their bodies.
@@ -200,8 +238,8 @@ impl Worker {
     }
 }
 
-/// The peer names in the file `archives`, which is optional.
-fn listed_archives(path: &Path) -> Result<Vec<String>, StorageError> {
+/// The peer names in an optional file.
+fn listed_peers(path: &Path) -> Result<Vec<String>, StorageError> {
     match text::read(path) {
         Ok(names) => Ok(names.split_whitespace().map(str::to_owned).collect()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),

@@ -30,13 +30,15 @@ pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 /// Pause between steps, so that a large backlog does not fill the disk's queue.
 const STEP_PAUSE: Duration = Duration::from_millis(20);
 
-/// What the archives allow at one moment.
+/// What the archives and backups allow at one moment.
 #[derive(Clone, Copy, Debug)]
 struct Archived {
     /// The height up to which an archive is known to hold every block, or 0.
     height: u64,
     /// The highest block that any setting may prune, because an archive still needs the later ones.
     prunable_height: u64,
+    /// The highest block that no backup needs any more.
+    backed_up_height: u64,
 }
 
 /// What a node may prune.
@@ -57,8 +59,11 @@ impl Retention {
         database: Database,
         blocks: BlockStore,
     ) -> Self {
-        let archived =
-            move || Archived { height: history.archived_height(), prunable_height: history.prunable_height() };
+        let archived = move || Archived {
+            height: history.archived_height(),
+            prunable_height: history.prunable_height(),
+            backed_up_height: history.backed_up_height(),
+        };
         Self { configuration, archived: Arc::new(archived), database, blocks }
     }
 
@@ -91,6 +96,11 @@ impl Retention {
     }
 }
 
+/// Pruning waits for a backup while a fifth of the volume is free. A failing bucket must never halt the chain.
+fn has_room_for_backup(usage: Usage) -> bool {
+    usage.space.free_bytes >= usage.space.total_bytes / 5 && usage.shortfall_bytes(0) == 0
+}
+
 /// The progress of pruning.
 pub(super) struct Pruning {
     retention: Retention,
@@ -113,7 +123,11 @@ impl Pruning {
         let Retention { configuration, database, blocks, .. } = &self.retention;
         let bounds = Bounds::read(database, blocks)?;
         let asked = if configuration.archive { 0 } else { bounds.target(configuration.blocks) };
-        let asked = asked.min((self.retention.archived)().prunable_height);
+        let Archived { prunable_height, backed_up_height, .. } = (self.retention.archived)();
+        let mut asked = asked.min(prunable_height);
+        if asked > backed_up_height && has_room_for_backup(measure()?) {
+            asked = backed_up_height;
+        }
         let allowed = self.retention.pressure_limit(&bounds);
         if configuration.archive && allowed == 0 {
             return Ok(INTERVAL);

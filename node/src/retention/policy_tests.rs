@@ -37,7 +37,8 @@ fn oldest_receipt(chain: &TestChain) -> u64 {
 
 fn retention(chain: &TestChain, configuration: RetentionConfiguration, archived: u64) -> Retention {
     let (database, blocks) = (chain.database.clone(), chain.blocks.clone());
-    let archived = Arc::new(move || Archived { height: archived, prunable_height: u64::MAX });
+    let archived =
+        Arc::new(move || Archived { height: archived, prunable_height: u64::MAX, backed_up_height: u64::MAX });
     Retention { configuration, archived, database, blocks }
 }
 
@@ -83,7 +84,7 @@ fn fit_prunes_until_there_is_headroom_and_drops_the_receipts_too() {
 fn no_setting_prunes_what_an_archive_still_needs() {
     let chain = chain();
     for configuration in [RetentionConfiguration::FIT, RetentionConfiguration { archive: false, blocks: 1 }] {
-        let archived = Arc::new(|| Archived { height: 70, prunable_height: 70 });
+        let archived = Arc::new(|| Archived { height: 70, prunable_height: 70, backed_up_height: u64::MAX });
         assert_eq!(settle(&chain, Retention { archived, ..retention(&chain, configuration, 0) }, || SHORT), 70);
     }
 }
@@ -117,4 +118,16 @@ fn a_failure_is_counted_and_pruning_resumes() {
     wait(&|| failures.get() > 0);
     set_oldest(&[0; 8]);
     wait(&|| oldest(&chain) == LIMIT);
+}
+
+#[test]
+fn pruning_waits_for_a_backup_only_while_the_volume_has_room() {
+    let chain = chain();
+    let waiting = || {
+        let archived = Arc::new(|| Archived { height: 0, prunable_height: u64::MAX, backed_up_height: 70 });
+        Retention { archived, ..retention(&chain, RetentionConfiguration { archive: false, blocks: 1 }, 0) }
+    };
+    assert_eq!(settle(&chain, waiting(), || ROOMY), 70);
+    let filling = Usage { space: Space { free_bytes: ROOMY.space.total_bytes / 6, ..ROOMY.space }, reserve_bytes: 0 };
+    assert_eq!(settle(&chain, waiting(), || filling), LIMIT);
 }

@@ -7,6 +7,7 @@
 //! | `database.joining` | A partial snapshot download, resumed at the next start |
 //! | `database.joined` | A complete, verified snapshot that replaces `database` at the next start |
 //! | `database.replaced` | The previous database, being removed |
+//! | `restoring` | The data directory of an unfinished restore from a backup |
 //! | `database.set-aside` | The database from before the last requested reset |
 //! | `database.old-<n>` | A database from before a reset, which only a person deletes |
 //!
@@ -129,6 +130,26 @@ impl DatabaseFolders {
         self.rename(&self.joining(), &self.joined())
     }
 
+    /// The data directory in which a backup is restored.
+    pub fn restoring(&self) -> PathBuf {
+        self.data_dir.join("restoring")
+    }
+
+    /// Removes an unfinished restore.
+    pub fn remove_restoring(&self) -> Result<(), StorageError> {
+        Self::remove(&self.restoring())
+    }
+
+    /// Installs a restored database and its snapshots in place of a database without blocks. Both must be closed.
+    pub fn finish_restoring(&self, genesis: &Block) -> Result<(), StorageError> {
+        let restored = Self::new(&self.restoring());
+        self.remove_derived()?;
+        self.rename(&restored.snapshots(), &self.snapshots())?;
+        self.rename(&restored.database(), &self.joined())?;
+        self.settle(genesis)?;
+        self.remove_restoring()
+    }
+
     /// Installs a completed snapshot as the database and removes the old one, after copying its highest votes and
     /// equivocation evidence (S5, V6). Call it before opening the database.
     pub fn settle(&self, genesis: &Block) -> Result<(), StorageError> {
@@ -141,7 +162,7 @@ impl DatabaseFolders {
                 self.rename(&self.database(), &self.replaced())?;
             }
             self.rename(&self.joined(), &self.database())?;
-            tracing::info!("the database begins at a snapshot downloaded from peers");
+            tracing::info!("installed the database that was built from a snapshot or a backup");
         }
         Self::remove(&self.replaced())
     }

@@ -6,11 +6,10 @@
 //! arrival and stored immediately, so a crash loses only the chunks in flight and a Byzantine peer wastes only one
 //! chunk. Any peer may respond. Several are queried, and a peer that sends invalid data is avoided for a while.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
-use bizra_driver::light::{ChainRules, Check, Headers, LightError, Link, TrustedEpoch};
+use bizra_driver::light::{Headers, LightError, Link, TrustedEpoch};
 use bizra_driver::wire::{MANIFEST_PAGE_CHUNKS, PeerMessage};
-use bizra_driver::{Member, Restarts};
 use bizra_simplex::types::{Digest, Epoch, Height, Millis};
 use bizra_simplex::{Block, Certificate};
 use bytes::Bytes;
@@ -18,7 +17,9 @@ use bytes::Bytes;
 use super::chunk::{chunk_hash, decode_chunk, snapshot_root};
 use super::folders::DatabaseFolders;
 use super::links::VerifiedLinks;
+use super::walk::{Chain, EpochWalk, Proven};
 use crate::block_store::BlockStore;
+use crate::light::verify_signatures;
 use crate::p2p::PeerId;
 use crate::state::{put_items, recent_block, seal_snapshot};
 use crate::storage::{Database, Family, StorageError};
@@ -49,10 +50,6 @@ const MANIFEST_PAGES_MAX: usize = 64;
 /// Interval between checks of whether a snapshot is needed, in milliseconds.
 const CHECK_INTERVAL_MILLIS: u64 = 2_000;
 
-/// Number of epochs whose validators are kept: the epoch of a snapshot's cut-off, the epoch whose last block names its
-/// root, and the next one.
-const EPOCHS_KEPT: usize = 3;
-
 /// Number of peers that must report nothing newer before a boundary counts as the latest.
 const AGREEING_PEERS_MIN: usize = 2;
 
@@ -79,23 +76,14 @@ pub(super) struct Policy {
     pub(super) empty: bool,
 }
 
-/// The chain as its genesis defines it.
-#[derive(Clone, Debug)]
-pub(super) struct Chain {
-    pub(super) rules: ChainRules,
-    pub(super) genesis: Block,
-    pub(super) members: Vec<Member>,
-    pub(super) epoch_blocks: u64,
-    /// The restarts that this node has pinned.
-    pub(super) restarts: Restarts,
-}
-
 /// The current heights of this node and the network, and the connected peers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SyncStatus {
     pub(super) executed: Height,
     pub(super) network: Height,
     pub(super) connected: Vec<PeerId>,
+    /// True if no connected peer has the next block, and some peer has pruned it. Other peers may just be empty too.
+    pub(super) is_next_block_lost: bool,
 }
 
 /// Progress of a join.
@@ -139,17 +127,6 @@ struct Fetching {
     ticked: Millis,
 }
 
-/// A snapshot that boundaries prove.
-#[derive(Clone)]
-struct Proven {
-    cutoff: Height,
-    root: Digest,
-    /// The epoch of its cut-off.
-    epoch: TrustedEpoch,
-    /// That epoch's last block.
-    boundary: Block,
-}
-
 enum Phase {
     /// Nothing to do before this time.
     Idle(Millis),
@@ -170,7 +147,7 @@ pub(super) struct Joiner {
     /// Links from the genesis on.
     walked: VerifiedLinks,
     /// The last epochs that they lead to.
-    epochs: VecDeque<TrustedEpoch>,
+    epochs: EpochWalk,
     /// The newest snapshot that they prove.
     proven: Option<Proven>,
     /// A download that made no progress. It is kept until the peers' responses show whether it can still be completed.
@@ -182,66 +159,30 @@ pub(super) struct Joiner {
     sends: Vec<(PeerId, PeerMessage)>,
 }
 
-fn verify_signatures(checks: &[Check]) -> bool {
-    checks.iter().all(|(key, message, signature)| {
-        let key = ed25519_zebra::VerificationKey::try_from(key.0);
-        key.is_ok_and(|key| key.verify(&ed25519_zebra::Signature::from(signature.0), message).is_ok())
-    })
-}
-
 impl Joiner {
     /// Fails if the genesis validators do not form a valid set.
     pub(super) fn new(chain: Chain, folders: DatabaseFolders, policy: Policy) -> Result<Self, LightError> {
-        let first = TrustedEpoch::genesis(chain.rules, chain.genesis.time_milliseconds, chain.members.clone())?;
-        let mut joiner = Self {
+        let mut epochs = EpochWalk::new(&chain)?;
+        epochs.pass_restarts()?;
+        Ok(Self {
             chain,
             walked: VerifiedLinks::new(folders.links()),
             folders,
             policy,
             phase: Phase::Idle(Millis(0)),
-            epochs: VecDeque::from([first]),
+            epochs,
             proven: None,
             stalled: None,
             paused: BTreeMap::new(),
             turn: 0,
             checked: false,
             sends: Vec::new(),
-        };
-        joiner.pass_restarts()?;
-        Ok(joiner)
-    }
-
-    /// Advances through epochs that restarts began. The restart documents lead to them instead of links.
-    fn pass_restarts(&mut self) -> Result<(), LightError> {
-        while let Some(last) = self.epochs.back()
-            && let Some(restart) = self.chain.restarts.ending(last.epoch())
-        {
-            let next = last.restart(restart)?;
-            self.remember(next);
-        }
-        Ok(())
-    }
-
-    fn remember(&mut self, epoch: TrustedEpoch) {
-        self.epochs.push_back(epoch);
-        if self.epochs.len() > EPOCHS_KEPT {
-            self.epochs.pop_front();
-        }
+        })
     }
 
     /// The epoch whose last block is wanted next.
     fn next_epoch(&self) -> Epoch {
-        self.epochs.back().map(TrustedEpoch::epoch).unwrap_or_default()
-    }
-
-    /// Records the snapshot that the last link proves. The first epoch after a restart proves none.
-    fn note_proven(&mut self, last: &Link) {
-        let [epoch, after, _] = self.epochs.make_contiguous() else { return };
-        let is_consecutive = last.block.epoch == after.epoch() && epoch.epoch().next() == after.epoch();
-        let Some(boundary) = last.block.boundary.filter(|_| is_consecutive) else { return };
-        let cutoff = Height(self.chain.epoch_blocks.saturating_mul(last.block.epoch.0));
-        let (epoch, below) = (epoch.clone(), after.below().clone());
-        self.proven = Some(Proven { cutoff, root: boundary.snapshot, epoch, boundary: below });
+        self.epochs.current().epoch()
     }
 
     /// True while block range responses belong to the joiner instead of the driver.
@@ -338,8 +279,11 @@ impl Joiner {
     /// Starts requesting boundaries if a snapshot may be needed.
     fn check_if_needed(&mut self, now: Millis, status: &SyncStatus) {
         let behind = status.network.0.saturating_sub(status.executed.0);
-        let first = self.policy.empty && !self.checked;
-        let far = !self.policy.archive && behind > self.chain.epoch_blocks.min(self.policy.behind_blocks);
+        // The first check may have reached only peers that are empty too.
+        let is_stranded = status.executed == Height(0) && status.is_next_block_lost;
+        let first = self.policy.empty && (!self.checked || is_stranded);
+        let far = behind > self.chain.epoch_blocks.min(self.policy.behind_blocks) || status.is_next_block_lost;
+        let far = far && !self.policy.archive;
         if first || far {
             self.phase = Phase::Walking { asked: None, agreeing: BTreeMap::new() };
         } else {
@@ -356,10 +300,10 @@ impl Joiner {
     ) -> Result<(), StorageError> {
         self.phase = Phase::Idle(now.plus(CHECK_INTERVAL_MILLIS));
         self.checked = true;
-        let Some(Proven { cutoff, root, epoch, boundary }) = self.proven.clone() else { return Ok(()) };
+        let Some(Proven { cutoff, root, epoch, boundary, .. }) = self.proven.clone() else { return Ok(()) };
         let ahead = cutoff.0.saturating_sub(status.executed.0);
         // Range sync cannot help if all peers have pruned the next block.
-        let forgotten = agreed.values().all(|oldest| *oldest > status.executed.next());
+        let forgotten = status.is_next_block_lost || agreed.values().all(|oldest| *oldest > status.executed.next());
         // A complete download lacks only the block at its cut-off, which peers keep longer than the snapshot.
         let stalled = self.stalled.take().filter(|stalled| {
             stalled.cutoff == cutoff || stalled.sealed && agreed.values().all(|oldest| *oldest <= stalled.cutoff)
@@ -500,21 +444,20 @@ impl Joiner {
         }
         agreeing.clear();
         for link in links {
-            let Some(trusted) = self.epochs.back() else { break };
+            let trusted = self.epochs.current();
             if self.chain.restarts.beginning(trusted.epoch()).is_some() && link.block.epoch < trusted.epoch() {
                 // The link leads to an epoch that was chosen before a restart and never began.
                 break;
             }
-            match trusted.advance(&link, verify_signatures) {
-                Ok(next) => self.remember(next),
+            match self.epochs.advance(&link) {
+                Ok(proven) => self.proven = proven.or(self.proven.take()),
                 Err(error) => {
                     self.penalize(from, now, &error);
                     break;
                 }
             }
             self.walked.push(&link)?;
-            self.note_proven(&link);
-            if let Err(error) = self.pass_restarts() {
+            if let Err(error) = self.epochs.pass_restarts() {
                 tracing::error!(%error, "a pinned restart does not match the preceding chain");
                 break;
             }

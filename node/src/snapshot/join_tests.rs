@@ -3,7 +3,7 @@
 use std::sync::atomic::AtomicBool;
 
 use bizra_driver::light::ChainRules;
-use bizra_driver::{PublicKey, validators_hash};
+use bizra_driver::{Member, PublicKey, Restarts, validators_hash};
 use bizra_proto::ceremony::{Genesis, GenesisAccount, GenesisValidator};
 use bizra_proto::parameters::Parameters;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
@@ -176,17 +176,30 @@ fn joiner(data_dir: &std::path::Path, empty: bool) -> Joiner {
 }
 
 fn status() -> SyncStatus {
-    SyncStatus { executed: Height(0), network: Height(80), connected: (0..3).map(PeerId).collect() }
+    SyncStatus {
+        executed: Height(0),
+        network: Height(80),
+        connected: (0..3).map(PeerId).collect(),
+        ..SyncStatus::default()
+    }
 }
 
 /// Runs the joiner to completion or to the round limit. `reply` simulates the peers.
-fn run(joiner: &mut Joiner, mut reply: impl FnMut(PeerId, &PeerMessage) -> Option<PeerMessage>) {
+fn run(joiner: &mut Joiner, reply: impl FnMut(PeerId, &PeerMessage) -> Option<PeerMessage>) {
+    run_with(joiner, &status(), reply);
+}
+
+fn run_with(
+    joiner: &mut Joiner,
+    status: &SyncStatus,
+    mut reply: impl FnMut(PeerId, &PeerMessage) -> Option<PeerMessage>,
+) {
     for round in 0..2_000_u64 {
         let now = Millis(round * 100);
-        joiner.tick(now, &status()).unwrap();
+        joiner.tick(now, status).unwrap();
         for (peer, request) in joiner.take_sends() {
             if let Some(answer) = reply(peer, &request) {
-                joiner.receive(now, peer, answer, &status()).unwrap();
+                joiner.receive(now, peer, answer, status).unwrap();
             }
         }
         if joiner.is_done() {
@@ -453,6 +466,17 @@ fn an_archive_with_blocks_and_a_node_in_sync_take_no_snapshot() {
     run(&mut young, |_, request| Some(holder.answer(request)));
     assert!(!young.is_done() && young.progress().is_none());
     assert!(!DatabaseFolders::new(folder.path()).joining().exists());
+}
+
+#[test]
+fn an_empty_node_that_first_reached_only_empty_peers_joins_when_the_first_block_is_lost() {
+    let (holder, folder) = (Holder::new(), tempfile::tempdir().unwrap());
+    let mut empty = joiner(folder.path(), true);
+    empty.policy.archive = true;
+    empty.decide(Millis(0), &status(), &BTreeMap::from([(PeerId(0), Height(1)), (PeerId(1), Height(1))])).unwrap();
+    let stranded = SyncStatus { is_next_block_lost: true, ..status() };
+    run_with(&mut empty, &stranded, |_, request| Some(holder.answer(request)));
+    assert!(empty.is_done());
 }
 
 #[test]

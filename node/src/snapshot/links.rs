@@ -11,7 +11,7 @@ use bizra_driver::light::Link;
 use crate::storage::{StorageError, cannot};
 
 /// Links in the order in which they were added. The file has no name, so a crash leaves nothing behind.
-pub(super) struct VerifiedLinks {
+pub(crate) struct VerifiedLinks {
     path: PathBuf,
     /// Created for the first link. Each record is a length (4 bytes), a CRC-32 (4 bytes) and the encoded link.
     file: Option<File>,
@@ -20,11 +20,11 @@ pub(super) struct VerifiedLinks {
 
 impl VerifiedLinks {
     /// `path` determines the file system that holds the links.
-    pub(super) fn new(path: PathBuf) -> Self {
+    pub(crate) fn new(path: PathBuf) -> Self {
         Self { path, file: None, bytes: 0 }
     }
 
-    pub(super) fn push(&mut self, link: &Link) -> Result<(), StorageError> {
+    pub(crate) fn push(&mut self, link: &Link) -> Result<(), StorageError> {
         let file = if let Some(file) = &self.file {
             file
         } else {
@@ -41,7 +41,7 @@ impl VerifiedLinks {
     }
 
     /// Passes each link to `take`.
-    pub(super) fn read(&self, mut take: impl FnMut(Link) -> Result<(), StorageError>) -> Result<(), StorageError> {
+    pub(crate) fn read(&self, mut take: impl FnMut(Link) -> Result<(), StorageError>) -> Result<(), StorageError> {
         let Some(mut file) = self.file.as_ref() else { return Ok(()) };
         let failed = |error| cannot("read", &self.path)(error);
         file.rewind().map_err(failed)?;

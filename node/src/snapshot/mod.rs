@@ -18,9 +18,12 @@ mod links;
 mod maker;
 mod service;
 pub mod store;
+mod walk;
 
 pub use folders::{DatabaseFolders, KeepAside, ResetOutcome, ResetWhen};
 pub use join::Progress;
+pub(crate) use links::VerifiedLinks;
 pub use maker::{SnapshotCallback, SnapshotMaker, SnapshotMetrics};
 pub use service::{SnapshotService, SnapshotSetup};
-pub use store::{SnapshotError, SnapshotStore};
+pub use store::{OpenSnapshot, SnapshotError, SnapshotStore};
+pub use walk::{Chain, EpochWalk, Proven};

@@ -13,8 +13,9 @@ use bizra_simplex::types::{Height, Millis};
 use tokio::sync::oneshot;
 
 use super::folders::DatabaseFolders;
-use super::join::{Chain, Joiner, Policy, Progress, SyncStatus};
+use super::join::{Joiner, Policy, Progress, SyncStatus};
 use super::store::SnapshotStore;
+use super::walk::Chain;
 use crate::block_store::BlockStore;
 use crate::configuration::{LoadedGenesis, SyncConfiguration};
 use crate::p2p::{NetworkHandle, PeerId};
@@ -68,6 +69,7 @@ struct Shared {
     wants_range: bool,
     executed: Height,
     network: Height,
+    is_next_block_lost: bool,
 }
 
 /// Handle to the thread. Dropping it stops the thread.
@@ -116,10 +118,10 @@ impl SnapshotService {
         None
     }
 
-    /// Updates the executed height of this node and the height of the network.
-    pub fn heights(&self, executed: Height, network: Height) {
+    /// Updates the executed height of this node, the height of the network, and whether no peer keeps the next block.
+    pub fn heights(&self, executed: Height, network: Height, is_next_block_lost: bool) {
         let mut shared = lock(&self.shared);
-        (shared.executed, shared.network) = (executed, network);
+        (shared.executed, shared.network, shared.is_next_block_lost) = (executed, network, is_next_block_lost);
     }
 
     /// Progress of the current join, if any.
@@ -159,20 +161,7 @@ struct Worker {
 
 impl Worker {
     fn new(setup: SnapshotSetup, shared: Arc<Mutex<Shared>>) -> Result<Self, StorageError> {
-        let genesis = &setup.genesis;
-        let member = |member: &crate::configuration::genesis::Member| bizra_driver::Member {
-            key: bizra_driver::PublicKey(member.public_key),
-            power: member.power,
-            reputation: bizra_simplex::Reputation::FULL,
-        };
-        let epoch_blocks = genesis.genesis.parameters.epoch_blocks;
-        let chain = Chain {
-            rules: crate::light::chain_rules(genesis),
-            genesis: bizra_simplex::Block::genesis(genesis.hash, genesis.genesis.time_milliseconds),
-            members: genesis.validators.iter().map(member).collect(),
-            epoch_blocks,
-            restarts: setup.restarts.clone(),
-        };
+        let chain = Chain::new(&setup.genesis, setup.restarts.clone());
         let policy = Policy {
             behind_blocks: setup.configuration.snapshot_behind_blocks,
             archive: setup.archive,
@@ -219,11 +208,8 @@ impl Worker {
     }
 
     fn sync_status(&self) -> SyncStatus {
-        let (executed, network) = {
-            let shared = lock(&self.shared);
-            (shared.executed, shared.network)
-        };
-        SyncStatus { executed, network, connected: self.setup.network.connected() }
+        let Shared { executed, network, is_next_block_lost, .. } = *lock(&self.shared);
+        SyncStatus { executed, network, connected: self.setup.network.connected(), is_next_block_lost }
     }
 
     fn receive(&mut self, now: Millis, from: PeerId, message: PeerMessage) -> Result<(), StorageError> {

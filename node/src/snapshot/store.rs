@@ -177,17 +177,30 @@ impl SnapshotStore {
 
     /// Reads a chunk. Returns `None` if it does not exist or no longer matches its hash.
     pub fn chunk(&self, cutoff: u64, index: u32) -> Option<Vec<u8>> {
+        self.open_snapshot(cutoff)?.chunk(index as usize)
+    }
+
+    /// Opens the snapshot at a cut-off height, if it is kept.
+    pub fn open_snapshot(&self, cutoff: u64) -> Option<OpenSnapshot> {
         let manifest = self.manifest(cutoff)?;
-        let index = index as usize;
-        let (start, end) = (manifest.offsets.get(index)?, manifest.offsets.get(index + 1)?);
-        let length = usize::try_from(end.checked_sub(*start)?).ok().filter(|length| *length <= CHUNK_BYTES_MAX)?;
-        let mut chunk = vec![0; length];
-        let read = File::open(self.path(cutoff).join(CHUNKS)).and_then(|file| file.read_exact_at(&mut chunk, *start));
-        let whole = read.is_ok() && manifest.hashes.get(index) == Some(&chunk_hash(&chunk));
-        if !whole {
-            tracing::warn!(cutoff, index, "a chunk of a stored snapshot is corrupt; not serving it");
+        Some(OpenSnapshot { cutoff, manifest, file: File::open(self.path(cutoff).join(CHUNKS)).ok()? })
+    }
+
+    /// Begins to store the snapshot at a cut-off height.
+    pub fn begin(&self, cutoff: u64) -> Result<NewSnapshot<'_>, SnapshotError> {
+        let folder = self.folder.join(format!("{TEMPORARY_PREFIX}{cutoff}"));
+        if folder.exists() {
+            fs::remove_dir_all(&folder).map_err(failed("remove", &folder))?;
         }
-        whole.then_some(chunk)
+        fs::create_dir(&folder).map_err(failed("create", &folder))?;
+        let file = File::create(folder.join(CHUNKS)).map_err(failed("create", &folder.join(CHUNKS)))?;
+        Ok(NewSnapshot {
+            store: self,
+            cutoff,
+            folder,
+            file,
+            manifest: Manifest { hashes: Vec::new(), offsets: vec![0] },
+        })
     }
 
     /// Creates the snapshot at an executed cut-off height unless it exists, and returns its root. Scans the whole
@@ -215,39 +228,79 @@ impl SnapshotStore {
         if let Some(root) = self.root(cutoff) {
             return Ok(root);
         }
-        let making = self.folder.join(format!("{TEMPORARY_PREFIX}{cutoff}"));
-        if making.exists() {
-            fs::remove_dir_all(&making).map_err(failed("remove", &making))?;
-        }
-        fs::create_dir(&making).map_err(failed("create", &making))?;
-        let path = making.join(CHUNKS);
-        let mut file = File::create(&path).map_err(failed("create", &path))?;
-        let mut manifest = Manifest { hashes: Vec::new(), offsets: vec![0] };
+        let mut snapshot = self.begin(cutoff)?;
         let mut write = |chunk: Vec<u8>| {
-            let end = manifest.offsets.last().copied().unwrap_or_default() + chunk.len() as u64;
-            manifest.hashes.push(chunk_hash(&chunk));
-            manifest.offsets.push(end);
-            if stopped.load(Ordering::Relaxed) {
-                return Err(SnapshotError::Stopped);
-            }
-            file.write_all(&chunk).map_err(failed("write", &path))?;
-            if manifest.hashes.len().is_multiple_of(CHUNKS_PER_SYNC) {
-                file.sync_data().map_err(failed("sync", &path))?;
-            }
-            Ok(())
+            if stopped.load(Ordering::Relaxed) { Err(SnapshotError::Stopped) } else { snapshot.push(&chunk) }
         };
         read_snapshot(database, cutoff, |item: SnapshotItem| chunker.push(&item).map_or(Ok(()), &mut write))?;
         chunker.finish().map_or(Ok(()), &mut write)?;
-        file.sync_all().map_err(failed("sync", &path))?;
-        let path = making.join(MANIFEST);
+        let root = snapshot.finish()?;
+        self.remove_old(needed)?;
+        Ok(root)
+    }
+}
+
+/// A stored snapshot. It stays readable after the store has removed it.
+pub struct OpenSnapshot {
+    cutoff: u64,
+    manifest: Arc<Manifest>,
+    file: File,
+}
+
+impl OpenSnapshot {
+    /// Hash of each chunk, in order.
+    pub fn hashes(&self) -> &[Digest] {
+        &self.manifest.hashes
+    }
+
+    /// Reads a chunk. Returns `None` if it does not exist or no longer matches its hash.
+    pub fn chunk(&self, index: usize) -> Option<Vec<u8>> {
+        let (start, end) = (self.manifest.offsets.get(index)?, self.manifest.offsets.get(index + 1)?);
+        let length = usize::try_from(end.checked_sub(*start)?).ok().filter(|length| *length <= CHUNK_BYTES_MAX)?;
+        let mut chunk = vec![0; length];
+        let read = self.file.read_exact_at(&mut chunk, *start);
+        let whole = read.is_ok() && self.hashes().get(index) == Some(&chunk_hash(&chunk));
+        if !whole {
+            tracing::warn!(cutoff = self.cutoff, index, "a chunk of a stored snapshot is corrupt; not serving it");
+        }
+        whole.then_some(chunk)
+    }
+}
+
+/// A snapshot that is being written under a temporary name.
+pub struct NewSnapshot<'a> {
+    store: &'a SnapshotStore,
+    cutoff: u64,
+    folder: PathBuf,
+    file: File,
+    manifest: Manifest,
+}
+
+impl NewSnapshot<'_> {
+    /// Appends the next chunk.
+    pub fn push(&mut self, chunk: &[u8]) -> Result<(), SnapshotError> {
+        let end = self.manifest.offsets.last().copied().unwrap_or_default() + chunk.len() as u64;
+        self.manifest.hashes.push(chunk_hash(chunk));
+        self.manifest.offsets.push(end);
+        self.file.write_all(chunk).map_err(failed("write to", &self.folder))?;
+        if self.manifest.hashes.len().is_multiple_of(CHUNKS_PER_SYNC) {
+            self.file.sync_data().map_err(failed("sync", &self.folder))?;
+        }
+        Ok(())
+    }
+
+    /// Makes the snapshot durable under its final name, and returns its root.
+    pub fn finish(self) -> Result<Digest, SnapshotError> {
+        let Self { store, cutoff, folder, file, manifest } = self;
+        file.sync_all().map_err(failed("sync", &folder))?;
+        let path = folder.join(MANIFEST);
         let mut file = File::create(&path).map_err(failed("create", &path))?;
         file.write_all(&manifest.encode()).and_then(|()| file.sync_all()).map_err(failed("write", &path))?;
-        crate::folder::sync(&making).map_err(failed("sync", &making))?;
-        fs::rename(&making, self.path(cutoff)).map_err(failed("rename", &making))?;
-        crate::folder::sync(&self.folder).map_err(failed("sync", &self.folder))?;
+        crate::folder::sync(&folder).map_err(failed("sync", &folder))?;
+        fs::rename(&folder, store.path(cutoff)).map_err(failed("rename", &folder))?;
+        crate::folder::sync(&store.folder).map_err(failed("sync", &store.folder))?;
         let root = manifest.root();
-        self.add(cutoff, manifest);
-        self.remove_old(needed)?;
+        store.add(cutoff, manifest);
         Ok(root)
     }
 }

@@ -17,6 +17,7 @@ mod ports;
 mod process;
 mod progress;
 pub mod random;
+pub mod s3;
 #[cfg(feature = "kubernetes")]
 pub mod scenario;
 

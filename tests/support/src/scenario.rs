@@ -164,6 +164,7 @@ impl Scenario {
 
     fn start(&self, client: Client, healing: HealingLimits, home: &str, platform: Platform) -> AbortOnDrop {
         let settings = Settings {
+            owner_seed_recipients: Vec::new(),
             operator_namespace: home.to_owned(),
             default_image: parse_image("localhost/bizra:dev"),
             status_interval: Duration::from_mins(1),

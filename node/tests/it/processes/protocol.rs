@@ -34,7 +34,8 @@ struct InProcess {
 impl InProcess {
     async fn start(devnet: &Devnet, supported: Protocol) -> Self {
         let file = devnet.configuration_file(3);
-        let node = Node::start_with(devnet.configuration(3), file.as_ref(), Versions::up_to(supported)).await.unwrap();
+        let node =
+            Node::start_with(devnet.configuration(3), file.as_ref(), Versions::up_to(supported).into()).await.unwrap();
         let status = node.status().clone();
         let (stop, stopped) = oneshot::channel::<()>();
         let ended = tokio::spawn(node.run_until(async {

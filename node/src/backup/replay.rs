@@ -1,0 +1,219 @@
+//! Verifies runs of blocks and executes them into a database, as a node that catches up does. Performs no network I/O.
+
+use bizra_driver::Restarts;
+use bizra_driver::batch::Batch;
+use bizra_driver::light::Link;
+use bizra_simplex::Block;
+use bizra_simplex::types::{Digest, Epoch, Height};
+
+use super::BackupError;
+use super::blocks::Run;
+use crate::block_store::{BlockReader as _, BlockStore};
+use crate::configuration::LoadedGenesis;
+use crate::event_store;
+use crate::light::verify_signatures;
+use crate::recovery::PinnedRestarts;
+use crate::snapshot::{Chain, EpochWalk, Proven};
+use crate::state::{Ledger, LedgerMetrics, recent_block};
+use crate::storage::{Database, StorageError};
+
+/// Why a run was not applied.
+pub(super) enum Rejection {
+    /// The run is invalid, and nothing of it was applied.
+    Invalid(String),
+    /// The restore cannot continue.
+    Failed(BackupError),
+}
+
+impl<E: Into<BackupError>> From<E> for Rejection {
+    fn from(error: E) -> Self {
+        Self::Failed(error.into())
+    }
+}
+
+/// A database that is being restored.
+pub(super) struct Replay {
+    database: Database,
+    blocks: BlockStore,
+    ledger: Ledger,
+    genesis_hash: Digest,
+    restarts: Restarts,
+    /// Its current epoch is that of the next block.
+    walk: EpochWalk,
+    /// The last finalized block. `None` in a database that has only a snapshot, and needs the block at its cut-off.
+    pub(super) last: Option<Block>,
+    /// The snapshots that the last two links prove. An empty peer joins from one of them.
+    pub(super) proven: [Option<Proven>; 2],
+    /// Transactions executed by this process.
+    pub(super) transactions: u64,
+}
+
+impl Replay {
+    /// Opens a database that is empty or has blocks, or one that has only a snapshot in the epoch `snapshot_epoch`.
+    pub(super) fn open(
+        database: Database,
+        (genesis, restarts): (&LoadedGenesis, &PinnedRestarts),
+        snapshot_epoch: Option<Epoch>,
+    ) -> Result<Self, BackupError> {
+        let failed = |error: &dyn std::fmt::Display| StorageError::Failed(error.to_string());
+        let blocks =
+            BlockStore::open(database.clone(), Block::genesis(genesis.hash, genesis.genesis.time_milliseconds))?;
+        let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new()).map_err(|error| failed(&error))?;
+        let ledger = Ledger::open(database.clone(), &genesis.genesis, genesis.policy, genesis.hash, metrics);
+        let ledger = ledger.map_err(|error| failed(&error))?.with_restarts(restarts.ledger());
+        let restarts = restarts.consensus();
+        let last = blocks.get(blocks.finalized().0)?.map(|stored| stored.block).filter(|_| snapshot_epoch.is_none());
+        let epoch = snapshot_epoch.or(last.as_ref().map(|last| restarts.after(last).unwrap_or(last.epoch)));
+        let walk = EpochWalk::new(&Chain::new(genesis, restarts.clone()))?;
+        let (genesis_hash, proven) = (genesis.hash, [None, None]);
+        let mut replay = Self { database, blocks, ledger, genesis_hash, restarts, walk, last, proven, transactions: 0 };
+        while Some(replay.epoch()) < epoch {
+            replay.enter_next_epoch()?;
+        }
+        Ok(replay)
+    }
+
+    /// The height of the next block.
+    pub(super) fn next(&self) -> u64 {
+        self.last.as_ref().map_or(self.ledger.executed().0, |last| last.height.0 + 1)
+    }
+
+    /// The epoch of the next block.
+    pub(super) fn epoch(&self) -> Epoch {
+        self.walk.current().epoch()
+    }
+
+    /// The domain of the next block.
+    pub(super) fn domain(&self) -> Digest {
+        self.restarts.domain(self.genesis_hash, self.epoch())
+    }
+
+    fn enter_next_epoch(&mut self) -> Result<(), BackupError> {
+        if !self.walk.pass_restart()? {
+            let epoch = self.epoch();
+            let link = self.blocks.links(epoch, 1)?.pop().and_then(|link| Link::decode(link).ok());
+            let link = link.ok_or_else(|| StorageError::Corrupt(format!("the link of epoch {epoch} is missing")))?;
+            if let Some(proven) = self.walk.advance(&link)? {
+                self.proven = [self.proven[1].take(), Some(proven)];
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies the runs of one object from the next block on, as far as they end at or below `until`. Returns false if
+    /// `until` has stopped it.
+    pub(super) fn apply(&mut self, runs: Vec<Run>, until: u64) -> Result<bool, Rejection> {
+        let (runs, is_complete) = self.select(runs, until);
+        let mut parent = self.last.as_ref();
+        for run in &runs {
+            self.verify(run, parent)?;
+            parent = run.last();
+        }
+        if !runs.is_empty() {
+            self.execute(&runs)?;
+        }
+        Ok(is_complete)
+    }
+
+    /// Drops the blocks that are already applied, those that a restart has discarded, and the runs beyond `until`.
+    fn select(&self, runs: Vec<Run>, until: u64) -> (Vec<Run>, bool) {
+        let (next, restart) = (self.next(), self.restarts.ending(self.epoch()));
+        let end = restart.map_or(u64::MAX, |restart| restart.block.height.0);
+        let mut selected = Vec::new();
+        for mut run in runs {
+            run.blocks.retain(|(block, _)| (next..=end).contains(&block.height.0));
+            let Some(last) = run.last().map(|last| last.height.0) else { continue };
+            if last > until {
+                return (selected, false);
+            }
+            if let Some(restart) = restart.filter(|_| last == end) {
+                run.certificate = restart.certificate.clone();
+            }
+            selected.push(run);
+        }
+        (selected, true)
+    }
+
+    /// Checks that the run continues `parent` and is final, and that its batches are the ones that it orders.
+    fn verify(&self, run: &Run, parent: Option<&Block>) -> Result<(), Rejection> {
+        let mut parent = parent;
+        for (block, batches) in &run.blocks {
+            let invalid = |what: &str| Err(Rejection::Invalid(format!("block {} {what}", block.height)));
+            let is_linked = match parent {
+                Some(parent) => block.parent == parent.digest() && block.follows(parent),
+                None => recent_block(&self.database, self.next())? == Some(block.digest()),
+            };
+            if !is_linked || block.epoch != self.epoch() {
+                return invalid("does not continue the chain");
+            }
+            if !block.batches.iter().zip(batches).all(|(digest, batch)| self.is_authentic(*digest, batch)) {
+                return invalid("has a batch that it does not order, or that its origin has not signed");
+            }
+            parent = Some(block);
+        }
+        // The owners' signatures finalize the last block before a restart.
+        match self.restarts.ending(self.epoch()).zip(run.last()) {
+            Some((restart, last)) if *last == restart.block => Ok(()),
+            Some((restart, last)) if last.height == restart.block.height => {
+                Err(Rejection::Invalid(format!("block {} is not the block of the restart document", last.height)))
+            }
+            _ => run.verify(self.walk.current()).map_err(Rejection::Invalid),
+        }
+    }
+
+    /// The digest does not cover the origin's signature, which peers check when they fetch the batch.
+    fn is_authentic(&self, digest: Digest, batch: &Batch) -> bool {
+        let epoch = self.walk.latest().find(|trusted| trusted.epoch() == batch.epoch);
+        let origin = epoch.and_then(|epoch| epoch.members().get(usize::from(batch.origin.0)));
+        batch.digest(self.genesis_hash) == digest
+            && origin.is_some_and(|origin| verify_signatures(&[(origin.key, digest.0.to_vec(), batch.signature)]))
+    }
+
+    /// Stores and executes verified runs. Each run is one write, so that a restore can resume after any of them.
+    fn execute(&mut self, runs: &[Run]) -> Result<(), BackupError> {
+        let database = self.database.clone();
+        let mut writes = database.writes();
+        let executed = self.ledger.executed();
+        let blocks = runs.iter().flat_map(|run| &run.blocks).filter(|(block, _)| block.height > executed);
+        let batches = blocks.flat_map(|(block, batches)| block.batches.iter().copied().zip(batches.iter().cloned()));
+        let batches: Vec<(Digest, Batch)> = batches.collect();
+        if !batches.is_empty() {
+            self.blocks.put_batches_in_segment(&mut writes, &batches)?;
+        }
+        for run in runs {
+            self.blocks.finalize(&mut writes, &run.headers(), &run.certificate)?;
+            for (block, batches) in run.blocks.iter().filter(|(block, _)| block.height > executed) {
+                self.compare_checkpoint(block)?;
+                let outcome = self.ledger.execute(block, batches, &mut writes)?;
+                event_store::append(&mut writes, &outcome)?;
+                self.transactions += outcome.receipts.len() as u64;
+            }
+            if let Some(last) = run.last().filter(|last| last.boundary.is_some())
+                && let Some(next) = self.ledger.validators_of_epoch(last.epoch.next().0)
+            {
+                let link = Link { block: last.clone(), finalization: run.certificate.clone(), next: next.voters() };
+                self.blocks.put_link(&mut writes, &link)?;
+            }
+            std::mem::replace(&mut writes, database.writes()).commit_unsynced()?;
+        }
+        let Some(last) = runs.last().and_then(Run::last) else { return Ok(()) };
+        self.blocks.finalized_to(last);
+        self.last = Some(last.clone());
+        if self.restarts.after(last).is_some() {
+            self.enter_next_epoch()?;
+        }
+        Ok(())
+    }
+
+    /// Checks that execution has produced the state that a certified header names.
+    fn compare_checkpoint(&self, block: &Block) -> Result<(), StorageError> {
+        let Height(height) = block.checkpoint.height;
+        match self.ledger.checkpoint(height)? {
+            Some(own) if own != block.checkpoint => Err(StorageError::Corrupt(format!(
+                "block {} names state {} at height {height}, but execution produced {}",
+                block.height, block.checkpoint.state, own.state
+            ))),
+            _ => Ok(()),
+        }
+    }
+}
