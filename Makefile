@@ -113,6 +113,10 @@ e2e-ipv6: ## Run the end-to-end tests of networks and gateways on an IPv6-only c
 e2e-alerts: ## Test the alerts with a real Prometheus and Alertmanager: none for QUIET=60 minutes, then one for each fault
 	@QUIET=$(or $(QUIET),60) tests/e2e/test.sh alerts
 
+.PHONY: e2e-restore
+e2e-restore: ## Load a chain for SECONDS=300, destroy its cluster and restore it from its backup, twice
+	@BIZRA_LOAD_SECONDS=$(or $(SECONDS),300) tests/e2e/test.sh restore
+
 .PHONY: e2e-logs
 e2e-logs: ## Run the scenarios of make test and check that a real OpenSearch accepts every log line
 	@BIZRA_LOGS=1 tests/e2e/test.sh

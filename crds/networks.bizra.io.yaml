@@ -576,6 +576,48 @@ spec:
               archive:
                 description: Makes a full node an archive, which keeps every block since the genesis. An archive replays the chain instead of starting from a snapshot, and the operator never resyncs it. Validators do not prune a block until an archive holds it. Not allowed on a Network, or together with `retention`.
                 type: boolean
+              backup:
+                description: Writes a continuous backup of the chain to an object store. For a Network, the operator creates the `NodePool` `<network>-backup` for this. A node that validates never gets the setting.
+                properties:
+                  fullHistory:
+                    description: Whether the backup node of a Network is an archive, so that a backup that is added later still begins with the first block.
+                    type: boolean
+                  ownerSeed:
+                    default: Encrypted
+                    description: How the seed of the owner keys is protected. A lost chain cannot be resumed without it. `Encrypted` adds it to the backup, encrypted to the chart's `ownerSeedRecipients`. `External` states that you back it up yourself.
+                    enum:
+                    - Encrypted
+                    - External
+                    type: string
+                  secret:
+                    description: Secret with the bucket's settings, such as `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_REGION`, `AWS_ENDPOINT_URL` and `ca.crt`.
+                    properties:
+                      name:
+                        description: Name of the Secret.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  serviceAccountName:
+                    description: Service account of the backup node's pod, whose cloud identity supplies the credentials. Validators must not use the same account.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                    type: string
+                  url:
+                    description: 'The bucket and an optional prefix: `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX` or `az://CONTAINER/PREFIX`.'
+                    maxLength: 512
+                    pattern: ^(s3|gs|az)://[a-zA-Z0-9][-a-zA-Z0-9._]*(/[-a-zA-Z0-9._=]+)*/?$
+                    type: string
+                required:
+                - url
+                type: object
+                x-kubernetes-validations:
+                - message: a backup needs credentials; set backup.secret, or backup.serviceAccountName for a cloud identity
+                  rule: has(self.secret) || has(self.serviceAccountName)
               canary:
                 description: Full nodes that run a new image before any validator does. If unset, the validators are updated right away, one at a time.
                 properties:
@@ -1054,6 +1096,11 @@ spec:
                     minimum: 0.0
                     type: integer
                 type: object
+              genesisHash:
+                description: Declares that the chain already exists. The operator then never creates a genesis, so applying this Network to an empty cluster cannot start a new chain with the same ID. Copy the value from `status.genesisHash`. Immutable once it is set.
+                maxLength: 64
+                pattern: ^[0-9a-f]{64}$
+                type: string
               hostSpread:
                 default: Required
                 description: Whether two validators, or two full nodes, of a network may share a host (Kubernetes node). With `Required` they never do, and a pod stays `Pending` if no host is free. With `Preferred` they do only if no other host is available; losing one host may then halt the chain.
@@ -1647,6 +1694,44 @@ spec:
                   type: string
                 maxItems: 16
                 type: array
+              restore:
+                description: Gives a full node with an empty volume the chain from a backup, instead of from its peers. Not allowed in a Network, and a node that validates never gets the setting.
+                properties:
+                  from:
+                    description: Where a restore begins.
+                    enum:
+                    - Snapshot
+                    - Genesis
+                    type: string
+                  secret:
+                    description: Secret with the bucket's settings. Read access is enough, and only the init container gets it.
+                    properties:
+                      name:
+                        description: Name of the Secret.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  serviceAccountName:
+                    description: Service account of the pod, whose cloud identity supplies the credentials.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                    type: string
+                  url:
+                    description: The backup, as in `backup.url`.
+                    maxLength: 512
+                    pattern: ^(s3|gs|az)://[a-zA-Z0-9][-a-zA-Z0-9._]*(/[-a-zA-Z0-9._=]+)*/?$
+                    type: string
+                required:
+                - url
+                type: object
+                x-kubernetes-validations:
+                - message: a restore needs credentials; set restore.secret, or restore.serviceAccountName for a cloud identity
+                  rule: has(self.secret) || has(self.serviceAccountName)
               retention:
                 description: How much block history the node keeps. If unset, the node keeps all blocks, and its disk usage grows with the chain.
                 properties:
@@ -1854,6 +1939,12 @@ spec:
               rule: self.genesis == oldSelf.genesis
             - message: validators cannot be archives, because they must remain repairable; set archive on a NodePool instead
               rule: '!has(self.archive) || !self.archive'
+            - message: validators get no access to a bucket; set spec.backup, from which `kubectl bizra recover` restores, or set restore on a NodePool
+              rule: '!has(self.restore)'
+            - message: spec.genesisHash cannot change once it is set; set it back, or delete the Network (its data is kept by default) and create it again
+              rule: '!has(oldSelf.genesisHash) || (has(self.genesisHash) && self.genesisHash == oldSelf.genesisHash)'
+            - message: validators would share the backup's cloud identity; give spec.backup.serviceAccountName an account of its own
+              rule: '!has(self.backup) || !has(self.backup.serviceAccountName) || self.backup.serviceAccountName != (has(self.serviceAccountName) ? self.serviceAccountName : ''default'')'
           status:
             default:
               observedGeneration: -1
@@ -1865,6 +1956,31 @@ spec:
                 - Approval
                 - Stake
                 type: string
+              backup:
+                description: What the backup can restore, as last reported by the backup node.
+                properties:
+                  blockHash:
+                    description: Hash of that block.
+                    maxLength: 64
+                    type: string
+                  height:
+                    description: Height of the last block.
+                    format: int64
+                    type: integer
+                  snapshotHeight:
+                    description: Height of the newest snapshot, or 0 if a restore begins with the first block.
+                    format: int64
+                    type: integer
+                  time:
+                    description: Time of that block.
+                    format: date-time
+                    type: string
+                required:
+                - blockHash
+                - height
+                - snapshotHeight
+                - time
+                type: object
               conditions:
                 description: 'Conditions, by type. True is the healthy status, except for these types, which report an abnormal state: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated, SettingsIgnored.'
                 items:

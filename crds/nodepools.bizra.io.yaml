@@ -546,6 +546,48 @@ spec:
               archive:
                 description: Makes a full node an archive, which keeps every block since the genesis. An archive replays the chain instead of starting from a snapshot, and the operator never resyncs it. Validators do not prune a block until an archive holds it. Not allowed on a Network, or together with `retention`.
                 type: boolean
+              backup:
+                description: Writes a continuous backup of the chain to an object store. For a Network, the operator creates the `NodePool` `<network>-backup` for this. A node that validates never gets the setting.
+                properties:
+                  fullHistory:
+                    description: Whether the backup node of a Network is an archive, so that a backup that is added later still begins with the first block.
+                    type: boolean
+                  ownerSeed:
+                    default: Encrypted
+                    description: How the seed of the owner keys is protected. A lost chain cannot be resumed without it. `Encrypted` adds it to the backup, encrypted to the chart's `ownerSeedRecipients`. `External` states that you back it up yourself.
+                    enum:
+                    - Encrypted
+                    - External
+                    type: string
+                  secret:
+                    description: Secret with the bucket's settings, such as `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_REGION`, `AWS_ENDPOINT_URL` and `ca.crt`.
+                    properties:
+                      name:
+                        description: Name of the Secret.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  serviceAccountName:
+                    description: Service account of the backup node's pod, whose cloud identity supplies the credentials. Validators must not use the same account.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                    type: string
+                  url:
+                    description: 'The bucket and an optional prefix: `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX` or `az://CONTAINER/PREFIX`.'
+                    maxLength: 512
+                    pattern: ^(s3|gs|az)://[a-zA-Z0-9][-a-zA-Z0-9._]*(/[-a-zA-Z0-9._=]+)*/?$
+                    type: string
+                required:
+                - url
+                type: object
+                x-kubernetes-validations:
+                - message: a backup needs credentials; set backup.secret, or backup.serviceAccountName for a cloud identity
+                  rule: has(self.secret) || has(self.serviceAccountName)
               hostGraceSeconds:
                 default: 300
                 description: Time in seconds for which a host (Kubernetes node) must be unreachable, according to Kubernetes and with no response from the node, before the node is replaced. The replacement runs on another host with a new name and an empty volume. The old node is deleted and terminates when its host returns; its volume is kept. At most `maxUnavailable` replacements are starting at a time.
@@ -753,6 +795,44 @@ spec:
                   rule: '!has(self.requests) || !has(self.limits) || !(''memory'' in self.requests) || !(''memory'' in self.limits) || quantity(string(self.requests[''memory''])).compareTo(quantity(string(self.limits[''memory'']))) == 0'
                 - message: resource claims are not supported; remove resources.claims
                   rule: '!has(self.claims) || size(self.claims) == 0'
+              restore:
+                description: Gives a full node with an empty volume the chain from a backup, instead of from its peers. Not allowed in a Network, and a node that validates never gets the setting.
+                properties:
+                  from:
+                    description: Where a restore begins.
+                    enum:
+                    - Snapshot
+                    - Genesis
+                    type: string
+                  secret:
+                    description: Secret with the bucket's settings. Read access is enough, and only the init container gets it.
+                    properties:
+                      name:
+                        description: Name of the Secret.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  serviceAccountName:
+                    description: Service account of the pod, whose cloud identity supplies the credentials.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                    type: string
+                  url:
+                    description: The backup, as in `backup.url`.
+                    maxLength: 512
+                    pattern: ^(s3|gs|az)://[a-zA-Z0-9][-a-zA-Z0-9._]*(/[-a-zA-Z0-9._=]+)*/?$
+                    type: string
+                required:
+                - url
+                type: object
+                x-kubernetes-validations:
+                - message: a restore needs credentials; set restore.secret, or restore.serviceAccountName for a cloud identity
+                  rule: has(self.secret) || has(self.serviceAccountName)
               retention:
                 description: How much block history the node keeps. If unset, the node keeps all blocks, and its disk usage grows with the chain.
                 properties:

@@ -23,7 +23,7 @@ common_steps() {
     step cluster-unit tests/go-unit.sh tools/cluster ./cmd/cluster ./csi/... ./internal/... ./policy/...
     step scripts $cargo_test --as-root --test scripts -- "$@"
     # The remaining tests mostly wait for other processes, so they run more threads than there are cores.
-    step node $cargo_test --test node -- --test-threads 6 "$@"
+    step node tests/with.sh ${1:+s3} -- $cargo_test --test node -- --test-threads 6 "$@"
 }
 
 suite_fast() {
@@ -76,6 +76,7 @@ suite_all() {
         step "e2e-$module" tests/e2e/test.sh all "$module::"
     done
     step e2e-pages tests/e2e/test.sh pages
+    step e2e-restore make e2e-restore SECONDS=60
     step e2e-alerts env QUIET=5 tests/e2e/test.sh alerts
     step e2e-ipv6 make e2e-ipv6
     step e2e-newest env BIZRA_CLUSTER_SOURCE=1 BIZRA_LOGS=1 tests/e2e/test.sh ordinary resilience::

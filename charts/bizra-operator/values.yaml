@@ -56,6 +56,14 @@ repairCoolDownSeconds: 600
 # Filter for the JSON log, such as "info" or "info,bizra_operator=debug".
 log: info
 
+# age public keys ("age1…") to which the seed of a network's owner keys is encrypted in its backup. Keep the private keys
+# outside the cluster: a lost chain cannot resume without one of them.
+ownerSeedRecipients: []
+# Backups that a CronJob restores into a temporary directory, to prove that they work. Each entry has a name, url and
+# genesisHash, and a secretName or serviceAccountName in the release's namespace. Optional: restartHashes, schedule
+# (weekly), from ("snapshot" or "genesis"), sizeLimit of the directory, and resources. See docs/backup.md.
+backupVerifications: []
+
 # User and group IDs for the operator's pod and the pods that it creates. "Fixed" uses 65532. "Platform" lets the
 # cluster assign them, as OpenShift requires. If empty, the chart uses "Platform" on OpenShift and "Fixed" elsewhere.
 podIds: ""

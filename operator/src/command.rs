@@ -121,6 +121,9 @@ struct RunArguments {
     /// Minimum time between two repairs of a node, in seconds.
     #[arg(long, env = "BIZRA_REPAIR_COOL_DOWN_SECONDS", default_value_t = 600, value_parser = clap::value_parser!(u32).range(10..=86_400))]
     repair_cool_down_seconds: u32,
+    /// Comma-separated age public keys to which the owners' seed is encrypted in a backup.
+    #[arg(long, env = "BIZRA_OWNER_SEED_RECIPIENTS", value_delimiter = ',', value_name = "KEY")]
+    owner_seed_recipients: Vec<crate::controllers::network::backup::Recipient>,
 }
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -234,6 +237,7 @@ async fn lead(
         status_interval: Duration::from_secs(arguments.status_interval_seconds),
         namespaces: arguments.namespaces,
         concurrency: arguments.concurrency,
+        owner_seed_recipients: arguments.owner_seed_recipients,
         platform: Platform {
             gives_ids: arguments.pod_ids == PodIds::Platform,
             is_ipv6: arguments.pod_ip.is_some_and(|address| address.is_ipv6()),

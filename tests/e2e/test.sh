@@ -5,6 +5,7 @@
 #   all        every scenario; with BIZRA_E2E_LONG=1, the long faults last five minutes
 #   pages      the commands of the installation page and the README
 #   alerts     networks that Prometheus and Alertmanager watch, first for QUIET=60 minutes without a fault
+#   restore    a chain that is restored from its backup in a new cluster, twice
 #   repeat     each fault several times, with a table of recovery times; arguments go to bizra-e2e-repeat
 #   modules    only prints the modules that `all` runs
 #
@@ -13,7 +14,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 mode=ordinary
 case ${1:-} in
-    ordinary | all | pages | alerts | repeat | modules)
+    ordinary | all | pages | alerts | restore | repeat | modules)
         mode=$1
         shift
         ;;
@@ -29,7 +30,7 @@ elif [[ ${BIZRA_CLUSTER_FAMILY:-} == ipv6 ]]; then
     # The other modules do not depend on the address family.
     modules=(on_kubernetes platforms gateway security)
 else
-    mapfile -t modules < <(sed -nE 's/^mod ([a-z_]+);$/\1/p' tests/e2e/tests/it/main.rs | grep -vxE 'alerts|dashboards|install_page|readme')
+    mapfile -t modules < <(sed -nE 's/^mod ([a-z_]+);$/\1/p' tests/e2e/tests/it/main.rs | grep -vxE 'alerts|backup|dashboards|install_page|readme')
 fi
 [[ $mode != modules ]] || { printf '%s\n' "${modules[@]}"; exit 0; }
 
@@ -60,6 +61,13 @@ if [[ $mode == all && ${*:-${modules[*]}} == *rollback* ]]; then
 fi
 [[ $mode != alerts ]] || tools+=(alertmanager prometheus-kubernetes)
 
+if [[ $mode == restore ]]; then
+    [[ $cluster == embedded && $ran_before == no ]] ||
+        { echo "test.sh: this test destroys its cluster; use the embedded one, and run make cluster-down first" >&2; exit 1; }
+    echo "age age" | scripts/packages.sh /dev/stdin
+    tests/with.sh s3 -- tests/cargo-test.sh --test e2e -- --ignored --nocapture backup::
+    exit
+fi
 if [[ $mode == repeat ]]; then
     scripts/step.sh build-repeat cargo build --release --locked --workspace --bin bizra-e2e-repeat
     tests/with.sh -- scripts/as-root.sh "$bin/bizra-e2e-repeat" "$@"
@@ -91,8 +99,8 @@ elif [[ $mode != pages ]]; then
 fi
 # These uninstall the operator and remove the cluster, so they come last, and only on a cluster that was started for this run.
 if [[ $mode != alerts && $cluster == embedded && -z ${BIZRA_CLUSTER_FAMILY:-} && $ran_before == no && $# -eq 0 ]]; then
-    # The alert tests are ignored. They are named here so that the summary lists them as skipped.
-    pages=(install_page:: readme:: alerts:: dashboards::)
+    # The alert and backup tests are ignored. They are named here so that the summary lists them as skipped.
+    pages=(install_page:: readme:: alerts:: backup:: dashboards::)
     [[ $mode == ordinary ]] || pages=(install_page:: readme:: --include-ignored)
     tests/with.sh -- tests/cargo-test.sh --test e2e -- --test-threads 1 --nocapture "${pages[@]}" || status=$?
 fi

@@ -198,6 +198,18 @@ tests:
           - {labels: '{alertname="BizraProjectionBehind"}', value: 1}
           - {labels: '{alertname="BizraProjectionDiffers"}', value: 1}
 
+  - name: backup
+    interval: 30s
+    input_series:
+      - {series: 'bizra_operator_leader', values: 1x100}
+      - {series: 'bizra_backup_lag_seconds{namespace="a",network="n",pod="n-backup-0"}', values: 60x20 90+30x40}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 15m, exp_samples: []}
+      - expr: *firing
+        eval_time: 18m
+        exp_samples:
+          - {labels: '{alertname="BizraBackupBehind"}', value: 1}
+
   - name: gateways
     interval: 30s
     input_series:

@@ -45,13 +45,15 @@ spec:
         (variables.projections.map(projection, projection.?secret) +
         variables.projections.map(projection, projection.?caSecret) +
         variables.projections.map(projection, projection.?certificateSecret) +
+        [variables.spec.?backup.?secret, variables.spec.?restore.?secret] +
         [variables.spec.?gateway.?tls.?secret, variables.spec.?gateway.?authentication.?caSecret,
         variables.spec.?gateway.?rateLimit.?redisPasswordSecret, variables.spec.?gateway.?rateLimit.?redisTls.?caSecret])
         .map(secret, string(secret.?name.orValue(''))).filter(name, name != '' && !name.matches('^{{ $secret }}$'))
     - name: accounts
       expression: >-
         (variables.projections.map(projection, projection.?serviceAccountName) +
-        [variables.spec.?serviceAccountName, variables.spec.?gateway.?serviceAccountName])
+        [variables.spec.?serviceAccountName, variables.spec.?gateway.?serviceAccountName,
+        variables.spec.?backup.?serviceAccountName, variables.spec.?restore.?serviceAccountName])
         .map(name, string(name.orValue('default'))).filter(name, !name.matches('^{{ $account }}$'))
   validations:
     {{- include "bizra-operator.allowlists" . | nindent 4 }}
@@ -102,8 +104,11 @@ spec:
     - name: accounts
       expression: "[string(variables.pod.?serviceAccountName.orValue('default'))].filter(name, !name.matches('^{{ $account }}$'))"
   validations:
-    - expression: "!variables.isNode || size(variables.mounted) == 0"
-      message: the pod of a node may not use a Secret
+    - expression: >-
+        !variables.isNode || size(variables.mounted) == 0 ||
+        (object.metadata.?labels['bizra.io/bucket'].orValue('') == 'true' &&
+        object.metadata.?labels['app.kubernetes.io/component'].orValue('') == 'full-node')
+      message: the pod of a node may not use a Secret, except for the bucket of a full node
     {{- include "bizra-operator.allowlists" . | nindent 4 }}
     - expression: >-
         variables.volumes.all(volume, has(volume.configMap) || has(volume.secret) || has(volume.emptyDir) ||

@@ -78,6 +78,10 @@ spec:
               value: {{ .Values.stuckAfterSeconds | int | quote }}
             - name: BIZRA_REPAIR_COOL_DOWN_SECONDS
               value: {{ .Values.repairCoolDownSeconds | int | quote }}
+            {{- with .Values.ownerSeedRecipients }}
+            - name: BIZRA_OWNER_SEED_RECIPIENTS
+              value: {{ join "," . | quote }}
+            {{- end }}
             - name: BIZRA_LOG
               value: {{ .Values.log | quote }}
           ports:

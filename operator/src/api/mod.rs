@@ -1,5 +1,6 @@
 //! The custom resource types, one kind per file. This module contains no reconciliation logic.
 
+mod backup;
 mod bizra_node;
 mod gateway;
 mod label_rules;
@@ -13,6 +14,7 @@ mod schema;
 mod validator;
 mod workload;
 
+pub use backup::{BackupSpec, BackupStatus, OwnerSeedBackup, RestorePoint, RestoreSpec};
 pub use bizra_node::{
     BizraNode, BizraNodeSpec, BizraNodeStatus, NetworkReference, Repair, RepairAction, RepairCause, USED_IMAGES_MAX,
     UsedImage, VolumeStatus,
@@ -99,6 +101,8 @@ pub mod condition {
     pub const GATEWAY_READY: &str = "GatewayReady";
     /// The database of every projection has caught up with the chain. Present only if the spec has projections.
     pub const PROJECTIONS_READY: &str = "ProjectionsReady";
+    /// The backup can restore a recent block, and the owner keys. Present only if the spec has a backup.
+    pub const BACKUP_CURRENT: &str = "BackupCurrent";
     /// A field of the spec has no effect. The message names it and gives the remedy. Present only while true.
     pub const SETTINGS_IGNORED: &str = "SettingsIgnored";
     /// One host or zone runs validators with at least a third of the power, so losing it halts the chain. Present only

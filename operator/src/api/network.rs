@@ -15,7 +15,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Activity, GatewaySpec, NodeTemplate, ProjectionSpec, Reconciliation,
+    Activity, BackupStatus, GatewaySpec, NodeTemplate, ProjectionSpec, Reconciliation,
     schema::{ENDPOINT, OBJECT_NAME},
 };
 
@@ -57,6 +57,18 @@ pub(super) const COLUMNS: &[(&str, &str, &str)] = &[
     {
         "rule": "!has(self.archive) || !self.archive",
         "message": "validators cannot be archives, because they must remain repairable; set archive on a NodePool instead"
+    },
+    {
+        "rule": "!has(self.restore)",
+        "message": "validators get no access to a bucket; set spec.backup, from which `kubectl bizra recover` restores, or set restore on a NodePool"
+    },
+    {
+        "rule": "!has(oldSelf.genesisHash) || (has(self.genesisHash) && self.genesisHash == oldSelf.genesisHash)",
+        "message": "spec.genesisHash cannot change once it is set; set it back, or delete the Network (its data is kept by default) and create it again"
+    },
+    {
+        "rule": "!has(self.backup) || !has(self.backup.serviceAccountName) || self.backup.serviceAccountName != (has(self.serviceAccountName) ? self.serviceAccountName : 'default')",
+        "message": "validators would share the backup's cloud identity; give spec.backup.serviceAccountName an account of its own"
     }
 ]))]
 pub struct NetworkSpec {
@@ -86,6 +98,13 @@ pub struct NetworkSpec {
     /// Initial state of the chain, apart from the validators. Immutable.
     #[serde(default)]
     pub genesis: GenesisSpec,
+
+    /// Declares that the chain already exists. The operator then never creates a genesis, so applying this Network to
+    /// an empty cluster cannot start a new chain with the same ID. Copy the value from `status.genesisHash`. Immutable
+    /// once it is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64), regex(pattern = r"^[0-9a-f]{64}$"))]
+    pub genesis_hash: Option<String>,
 
     /// How validators gain voting power. With `Approval`, owners with more than two thirds of the power must approve
     /// it, and the operator votes for every `Validator` of this network. With `Stake`, any account that reserves a
@@ -562,6 +581,9 @@ pub struct NetworkStatus {
     /// URLs at which clients reach the network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoints: Option<Endpoints>,
+    /// What the backup can restore, as last reported by the backup node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupStatus>,
     /// Conditions, by type.
     #[serde(default)]
     pub conditions: Vec<Condition>,

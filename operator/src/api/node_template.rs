@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::{Affinity, ResourceRequirements, Toleration};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::schema::OBJECT_NAME;
+use super::{BackupSpec, RestoreSpec, schema::OBJECT_NAME};
 
 /// Restricts volume sizes to whole numbers, although Kubernetes also accepts fractions.
 const SIZE_RULE: &str = "self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)?$')";
@@ -46,6 +46,16 @@ pub struct NodeTemplate {
     /// holds it. Not allowed on a Network, or together with `retention`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub archive: bool,
+
+    /// Writes a continuous backup of the chain to an object store. For a Network, the operator creates the `NodePool`
+    /// `<network>-backup` for this. A node that validates never gets the setting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupSpec>,
+
+    /// Gives a full node with an empty volume the chain from a backup, instead of from its peers. Not allowed in a
+    /// Network, and a node that validates never gets the setting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<RestoreSpec>,
 
     /// Compute resources. The memory request and limit are always equal. Defaults to 1Gi of memory and 250m of CPU.
     #[serde(default, skip_serializing_if = "Option::is_none")]

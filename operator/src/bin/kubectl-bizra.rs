@@ -16,9 +16,9 @@ use bizra_operator::plugin::{
     doctor::{Findings, doctor},
     logs::{Line, Selection, logs},
     order::{CommandError, fence, restart, unfence},
-    recover,
+    recover::{self, SurveyOptions},
     report::{ReportError, report},
-    show,
+    restore, show,
     top::pace,
     wait::{Goal, wait},
 };
@@ -130,10 +130,24 @@ enum Command {
         #[arg(long)]
         logs: bool,
     },
+    /// Import the genesis, restart documents and owner seed of a lost chain into this cluster.
+    ///
+    /// This is the first step of a restore from a backup. The command prints the next one.
+    Restore {
+        /// Name of the Network, which must be the name that it had.
+        #[arg(value_parser = arguments::network)]
+        network: String,
+        /// Directory that `bizra-node backup fetch` wrote, with the decrypted seed in `owners.seed`.
+        #[arg(value_name = "DIR")]
+        bundle: PathBuf,
+        /// Namespace of the operator, which keeps the seed.
+        #[arg(long, value_name = "NAMESPACE", default_value = "bizra-system")]
+        operator_namespace: String,
+    },
     /// Collect recovery data from the volumes of a hibernated network.
     ///
-    /// The owners need this data to restart a chain that has permanently lost a third of its voting power. Exits with 1
-    /// if a volume could not be read.
+    /// The owners need this data to restart a chain that has permanently lost a third of its voting power. A backup
+    /// node with an empty volume first restores its backup. Exits with 1 if a volume could not be read.
     Recover {
         /// Name of the Network.
         #[arg(value_parser = arguments::network)]
@@ -141,7 +155,10 @@ enum Command {
         /// Directory to create; defaults to `bizra-recover-NETWORK`.
         #[arg(long, value_name = "DIR")]
         out: Option<PathBuf>,
-        /// Maximum time to wait for each volume, such as 90s or 5m.
+        /// Restore the backup only up to this height, and give up the later blocks.
+        #[arg(long, value_name = "HEIGHT")]
+        until: Option<u64>,
+        /// Maximum time to wait for each volume, such as 90s or 5m. A restore may take longer.
         #[arg(long, value_name = "DURATION", default_value = "120s", value_parser = arguments::duration)]
         timeout: Duration,
     },
@@ -369,11 +386,18 @@ impl Cli {
                 restart(&client, (&namespace, &name), timeout, report_step).await?;
             }
             Command::Logs(arguments) => arguments.run(&client, &namespace).await?,
-            Command::Recover { network, out, timeout } => {
+            Command::Restore { network, bundle, operator_namespace } => {
+                let imported = restore::import(&client, (&namespace, &network), &operator_namespace, &bundle).await?;
+                print(&restore::show(&network, &imported));
+            }
+            Command::Recover { network, out, until, timeout } => {
+                let options = SurveyOptions { timeout, until, progress: |line| eprintln!("{line}") };
                 let directory = out.unwrap_or_else(|| PathBuf::from(format!("bizra-recover-{network}")));
-                let surveyed = recover::survey(&client, (&namespace, &network), &directory, timeout).await?;
-                print(&recover::show(&directory, &surveyed));
-                return Ok(ExitCode::from(u8::from(!surveyed.iter().all(|node| node.has_key))));
+                let surveyed = recover::survey(&client, (&namespace, &network), &directory, options).await?;
+                print(&recover::show(&directory, &surveyed.nodes));
+                // Scripts take the draft command from the end of the standard output.
+                eprint!("{}", surveyed.next_steps);
+                return Ok(ExitCode::from(u8::from(!surveyed.nodes.iter().all(|node| node.has_key))));
             }
             Command::Man => {}
             Command::Wait { network, goal, timeout } => {

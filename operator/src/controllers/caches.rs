@@ -313,7 +313,7 @@ mod tests {
         claim.status =
             Some(serde_json::from_value(json!({"phase": "Bound", "capacity": {"storage": "10Gi"}})).unwrap());
         assert_round_trip(claim);
-        let config = config_map::config(&fixtures::node(0), "demo-v0", "default", "a = 1\n".to_owned(), None);
+        let config = config_map::config(&fixtures::node(0), "demo-v0", "default", "a = 1\n".to_owned(), &[]);
         // An empty map must stay distinct from a missing one.
         assert_round_trip(ConfigMap { data: Some(BTreeMap::new()), ..config.clone() });
         assert_round_trip(config);

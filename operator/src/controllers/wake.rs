@@ -143,6 +143,9 @@ impl Wakes for NodePool {
 
     fn wake(change: &Change<Self>, context: &Context, queues: &Queues) {
         let Some(pool) = change.new.as_ref().or(change.old.as_ref()) else { return };
+        if !change.is_own_report {
+            queues.network(&pool.metadata, owner_of::<Network>(&pool.metadata));
+        }
         if change.new.is_none() {
             context.forget(&pool.uid().unwrap_or_default());
         } else if !change.is_own_report {

@@ -5,14 +5,9 @@ use std::sync::Arc;
 use bizra_transaction::Address;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use k8s_openapi::api::core::v1::Secret;
-use sha2::{Digest as _, Sha256};
 use zeroize::{Zeroize as _, Zeroizing};
 
-/// Key of the seed in the Secret of a network's owners.
-pub const SEED: &str = "owners.seed";
-
-/// Hash domain for deriving an owner's key from a seed.
-const DERIVATION: &[u8] = b"bizra/v1/owner-of-validator\0";
+pub use crate::resources::owners::SEED;
 
 /// The Ed25519 key of an account. It is zeroized on drop and read again for each reconcile.
 pub struct OwnerKey(SigningKey);
@@ -74,14 +69,14 @@ impl OwnerSeed {
         bizra_proto::ceremony::decode_hex::<32>(text.trim_end()).map(|seed| Self(Arc::new(Zeroizing::new(seed))))
     }
 
-    /// Derives the owner key of the Validator with this name. The seed has a fixed length and precedes the name, so
-    /// different names give different keys, and one key reveals nothing about another.
+    /// The seed in the format of its Secret.
+    pub fn to_hex(&self) -> Zeroizing<String> {
+        Zeroizing::new(hex::encode(**self.0))
+    }
+
+    /// Derives the owner key of the Validator with this name.
     pub fn owner(&self, validator: &str) -> OwnerKey {
-        let mut hasher = Sha256::new();
-        hasher.update(DERIVATION);
-        hasher.update(**self.0);
-        hasher.update(validator.as_bytes());
-        let seed: Zeroizing<[u8; 32]> = Zeroizing::new(hasher.finalize().into());
+        let seed = Zeroizing::new(bizra_proto::ceremony::derive_owner_key(&self.0, validator));
         OwnerKey(SigningKey::from(*seed))
     }
 }

@@ -141,6 +141,19 @@ pub fn examine(observed: &Observed) -> Findings {
     }
 }
 
+/// Checks that a network with a backup could be restored from it.
+fn backup_risks(network: &Network) -> Vec<String> {
+    let Some(status) = network.status.as_ref().filter(|_| network.spec.template.backup.is_some()) else {
+        return Vec::new();
+    };
+    let undeclared = status.genesis_hash.as_ref().filter(|_| network.spec.genesis_hash.is_none()).map(|hash| {
+        format!("spec.genesisHash is unset, so this spec would start an empty chain in a new cluster; set it to {hash}")
+    });
+    let current = find(&status.conditions, condition::BACKUP_CURRENT).filter(|current| current.status == "False");
+    let stale = current.map(|current| format!("the backup is not current ({}): {}", current.reason, current.message));
+    undeclared.into_iter().chain(stale).collect()
+}
+
 /// Checks the specs of the network and its nodes.
 fn spec_findings(observed: &Observed) -> Vec<String> {
     let (spec, mut found) = (&observed.network.spec, Vec::new());
@@ -153,6 +166,7 @@ fn spec_findings(observed: &Observed) -> Vec<String> {
     }
     found.extend(policy_risk(&observed.network));
     found.extend(unkept_history(observed));
+    found.extend(backup_risks(&observed.network));
     if let Some(revision) = &spec.allow_quorum_loss_for {
         found.push(format!(
             "spec.allowQuorumLossFor lets revision {revision} stop the chain; remove it once that is rolled out"

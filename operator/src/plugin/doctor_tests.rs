@@ -132,3 +132,18 @@ fn a_skipped_check_is_reported_but_is_not_a_finding() {
     assert_eq!(findings.not_seen.len(), 3, "images, hosts, budgets: {findings:?}");
     assert!(findings.show().starts_with("default/demo: no findings\n? not checked: images: your account"));
 }
+
+#[test]
+fn a_backup_needs_a_declared_genesis_and_must_be_current() {
+    let mut observed = healthy();
+    let network = &mut observed.network;
+    network.spec.template.backup = serde_json::from_value(json!({"url": "s3://ledger"})).unwrap();
+    let status = network.status.as_mut().unwrap();
+    status.genesis_hash = Some("ab".repeat(32));
+    status.conditions.extend(conditions(&[("BackupCurrent", "access denied")]));
+    status.conditions[1].status = "False".to_owned();
+    let mistakes = examine(&observed).mistakes;
+    assert!(mistakes[0].ends_with(&"ab".repeat(32)) && mistakes[1].ends_with("access denied"), "{mistakes:?}");
+    observed.network.spec.genesis_hash = Some("ab".repeat(32));
+    assert_eq!(examine(&observed).mistakes.len(), 1);
+}

@@ -13,6 +13,7 @@ pub mod logs;
 pub mod order;
 pub mod recover;
 pub mod report;
+pub mod restore;
 mod show;
 pub mod top;
 pub mod wait;

@@ -1,7 +1,8 @@
 //! Collects what the owners need to restart a chain that has permanently lost a third of its power: the public keys of
 //! all nodes and the reports of the surviving nodes. Both are read from the volumes of a hibernated network.
 //!
-//! The keys on a restored volume can never sign again. They are set aside, and the node gets new ones.
+//! The keys on a restored volume can never sign again. They are set aside, and the node gets new ones. A backup node
+//! with an empty volume first restores its backup, and the validators later get the chain from it.
 
 use std::{
     path::Path,
@@ -27,12 +28,13 @@ use super::{
     wait::until,
 };
 use crate::{
-    api::{Activity, BizraNode, ImageSpec, Network},
+    api::{Activity, BizraNode, ImageSpec, Network, RestoreSpec},
     domain::{
         key_report::{self, KeyReading},
         quorum,
     },
     resources::{
+        backup::Buckets,
         genesis,
         labels::{self, Component},
         names, node as node_builder,
@@ -43,10 +45,29 @@ use crate::{
 };
 
 const RESTORE_WARNING: &str = "\
-The volumes are restored copies, so blocks that were finalized after the backup are lost.
-Continue only if the original validators can never run again (docs/restore.md).
+The data is a restored copy, so blocks that were finalized later are lost, and their receipts are void.
+Continue only if the original validators can never run again (docs/backup.md).
 
 ";
+
+/// Settings of a survey.
+#[derive(Clone, Copy, Debug)]
+pub struct SurveyOptions {
+    /// Maximum time to wait for each volume, apart from a restore.
+    pub timeout: Duration,
+    /// The highest block that a backup node restores.
+    pub until: Option<u64>,
+    /// Receives the progress of a restore.
+    pub progress: fn(&str),
+}
+
+/// The result of reading all volumes.
+pub struct Survey {
+    /// The result for each node.
+    pub nodes: Vec<Surveyed>,
+    /// The commands that follow the draft.
+    pub next_steps: String,
+}
 
 /// The result of reading a node's volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,18 +124,18 @@ pub async fn survey(
     client: &Client,
     (namespace, network): (&str, &str),
     folder: &Path,
-    timeout: Duration,
-) -> Result<Vec<Surveyed>, CommandError> {
-    let (networks, nodes) = networks(client, Some(namespace), Some(network)).await?;
-    let Some(network) = networks.first() else { return Ok(Vec::new()) };
+    options: SurveyOptions,
+) -> Result<Survey, CommandError> {
+    let network = &Api::<Network>::namespaced(client.clone(), namespace).get(network).await?;
     if network.spec.activity != Activity::Hibernated {
         return Err(CommandError::Refused(format!(
             "Network {0} is running, so the state of its nodes can still change; hibernate it first: kubectl patch --namespace {namespace} bnet {0} --type merge --patch '{{\"spec\":{{\"activity\":\"Hibernated\"}}}}'",
             network.name_any(),
         )));
     }
+    let nodes = all_nodes(client, network, options.timeout).await?;
     let map = Api::<ConfigMap>::namespaced(client.clone(), namespace).get(&names::genesis(&network.name_any())).await?;
-    let folder = OutputDir::create(folder)?;
+    let (path, folder) = (folder, OutputDir::create(folder)?);
     let file = map.data.unwrap_or_default().remove(genesis::FILE).unwrap_or_default();
     folder.write(genesis::FILE, &file)?;
 
@@ -122,9 +143,9 @@ pub async fn survey(
     let nodes: Vec<&BizraNode> = nodes_of(network, &nodes).filter(|node| !quorum::is_replaced(node)).collect();
     let image = node_builder::settled_image(nodes.iter().copied()).unwrap_or_default();
     let read_node = async |node: &BizraNode| {
-        let mut output = read(client, network, node, &image, RefusedKeys::Keep, timeout).await;
+        let mut output = read(client, network, node, &image, RefusedKeys::Keep, options).await;
         if output.as_ref().is_ok_and(|output| output.is_refused) {
-            output = read(client, network, node, &image, RefusedKeys::Replace, timeout).await;
+            output = read(client, network, node, &image, RefusedKeys::Replace, options).await;
         }
         match output {
             Err(CommandError::Refused(why)) => Ok(SurveyOutput { key: None, report: Err(why), is_refused: false }),
@@ -143,7 +164,37 @@ pub async fn survey(
             folder.write(&format!("{name}.report.json"), report)?;
         }
     }
-    Ok(surveyed)
+    Ok(Survey { nodes: surveyed, next_steps: next_steps(network, path) })
+}
+
+/// Lists the nodes of the namespace, once the operator has created those of a Network that was just applied.
+async fn all_nodes(client: &Client, network: &Network, timeout: Duration) -> Result<Vec<BizraNode>, CommandError> {
+    let (name, mut nodes) = (network.name_any(), Vec::new());
+    let timeout_message = |why: &str| format!("the operator has not created {why}; see kubectl describe bnet {name}");
+    until((Instant::now(), timeout), timeout_message, async || {
+        nodes = networks(client, network.namespace().as_deref(), Some(&name)).await?.1;
+        let has_backup = nodes_of(network, &nodes).any(|node| node.spec.template.backup.is_some());
+        Ok(match nodes_of(network, &nodes).next() {
+            None => Some("the nodes".to_owned()),
+            Some(_) => (network.spec.template.backup.is_some() && !has_backup).then(|| "the backup node".to_owned()),
+        })
+    })
+    .await?;
+    Ok(nodes)
+}
+
+/// The commands that follow the draft.
+fn next_steps(network: &Network, folder: &Path) -> String {
+    let (name, namespace, folder) = (network.name_any(), network.namespace().unwrap_or_default(), folder.display());
+    let map = format!("{name}-restart-{}", network.spec.restarts.len() + 1);
+    let restarts = [&network.spec.restarts[..], std::slice::from_ref(&map)].concat();
+    let patch = serde_json::json!({"spec": {"restarts": restarts, "activity": "Running"}});
+    format!(
+        "\nThe draft prints the document's hash. Once the owners agree, sign it with --key or --seed, and start the chain:\n\n\
+         bizra-node recover sign --document {folder}/restart.json --genesis {folder}/genesis.json --seed FILE --hash HASH\n\
+         kubectl --namespace {namespace} create configmap {map} --from-file=restart.json={folder}/restart.json\n\
+         kubectl --namespace {namespace} patch bnet {name} --type merge --patch '{patch}'\n"
+    )
 }
 
 /// The name under which the chain knows a node.
@@ -189,8 +240,11 @@ async fn read(
     node: &BizraNode,
     image: &ImageSpec,
     refused_keys: RefusedKeys,
-    timeout: Duration,
+    options: SurveyOptions,
 ) -> Result<SurveyOutput, CommandError> {
+    // A backup node restores its own backup if its volume is empty.
+    let restore = node.spec.template.backup.as_ref().map(RestoreSpec::from);
+    let timeout = options.timeout;
     let (namespace, name) = (node.namespace().unwrap_or_default(), node.name_any());
     let pods = Api::<Pod>::namespaced(client.clone(), &namespace);
     let claims = Api::<PersistentVolumeClaim>::namespaced(client.clone(), &namespace);
@@ -228,8 +282,9 @@ async fn read(
             history: None,
             traces: None,
             traces_ca: None,
-            // The documents of earlier restarts are set aside with the keys, so they are applied again.
-            restarts: if replaces_keys { &network.spec.restarts } else { &[] },
+            // The documents of earlier restarts are set aside with the keys, and an empty volume has none.
+            restarts: if replaces_keys || restore.is_some() { &network.spec.restarts } else { &[] },
+            buckets: Buckets { backup: None, restore: restore.as_ref(), until: options.until },
             platform: Platform { gives_ids, ..Platform::default() },
             repair: replaces_keys.then_some(PodRepair {
                 replaces: &order,
@@ -248,9 +303,49 @@ async fn read(
         created => drop(created?),
     }
     let name = survey::name(&name);
-    let output = wait_for_output(&pods, &name, (&volume_id, &network.spec.chain_id), (started, timeout)).await;
+    let output = async {
+        let mut started = started;
+        if restore.is_some() {
+            started = follow_restore(&pods, &name, (started, timeout), options.progress).await?;
+        }
+        wait_for_output(&pods, &name, (&volume_id, &network.spec.chain_id), (started, timeout)).await
+    };
+    let output = output.await;
     pods.delete(&name, &DeleteParams::default()).await?;
     output
+}
+
+/// Passes on the log of a pod's restore, which may take any time. Returns the time at which it has ended.
+async fn follow_restore(
+    pods: &Api<Pod>,
+    name: &str,
+    time: (Instant, Duration),
+    progress: fn(&str),
+) -> Result<Instant, CommandError> {
+    let timeout_message = |why: &str| format!("its restore does not begin: {why}");
+    until(time, timeout_message, async || {
+        let status = pods.get(name).await?.status.unwrap_or_default();
+        let mut init = status.init_container_statuses.into_iter().flatten();
+        let state = init.find(|container| container.name == pod::RESTORE_CONTAINER).and_then(|one| one.state);
+        let has_begun = state.is_some_and(|state| state.waiting.is_none()) || status.phase.as_deref() == Some("Failed");
+        Ok((!has_begun).then(|| format!("see kubectl describe pod {name}")))
+    })
+    .await?;
+    let container = Some(pod::RESTORE_CONTAINER.to_owned());
+    let mut shown = 0;
+    loop {
+        let status = pods.get(name).await?.status.unwrap_or_default();
+        let log = pods.logs(name, &LogParams { container: container.clone(), ..LogParams::default() }).await;
+        for line in log.unwrap_or_default().lines().skip(shown) {
+            progress(&format!("{name}: {line}"));
+            shown += 1;
+        }
+        let mut init = status.init_container_statuses.iter().flatten();
+        if !init.any(|container| container.state.as_ref().is_some_and(|state| state.running.is_some())) {
+            return Ok(Instant::now());
+        }
+        tokio::time::sleep(Duration::from_secs(2)).await;
+    }
 }
 
 /// Waits for a pod to terminate and reads its output.
@@ -314,11 +409,14 @@ pub fn show(folder: &Path, surveyed: &[Surveyed]) -> String {
     let power = |is_counted: &dyn Fn(&&Surveyed) -> bool| -> u128 {
         surveyed.iter().filter(is_counted).map(|node| u128::from(node.power)).sum()
     };
-    let is_restore = surveyed.iter().any(|node| node.is_restored)
-        && power(&|node| node.height.is_ok() && !node.is_restored) * 3 < power(&|_| true);
+    let has_copy = |node: &Surveyed| node.is_restored || (node.power == 0 && node.height.is_ok());
+    let is_restore =
+        surveyed.iter().any(has_copy) && power(&|node| node.height.is_ok() && !node.is_restored) * 3 < power(&|_| true);
     let flag = is_restore.then(|| "--may-lose-finality".to_owned());
     let command: Vec<String> = [draft].into_iter().chain(flag).chain(validators).chain(reports).collect();
-    let warning = if is_restore { RESTORE_WARNING } else { "" };
+    let height = surveyed.iter().filter_map(|node| node.height.as_ref().ok()).max().filter(|_| is_restore);
+    let warning = height.map(|height| format!("The chain will resume after height {height}. {RESTORE_WARNING}"));
+    let warning = warning.unwrap_or_default();
     format!("{}\n{warning}{}\n", surveyed.iter().map(line).collect::<String>(), command.join(" \\\n  "))
 }
 

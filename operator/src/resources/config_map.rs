@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, path::Path};
 
 use bizra_proto::configuration::{
-    ARCHIVES_FILE, Configuration, ListenConfiguration, PeerConfiguration, RetentionConfiguration, SigningConfiguration,
+    Configuration, ListenConfiguration, PeerConfiguration, RetentionConfiguration, SigningConfiguration,
     SyncConfiguration, TlsConfiguration,
 };
 use k8s_openapi::{api::core::v1::ConfigMap, apimachinery::pkg::apis::meta::v1::ObjectMeta};
@@ -132,11 +132,11 @@ pub fn node_file(
     Ok(text)
 }
 
-/// The `ConfigMap` with a node's configuration file, and with the peers that it trusts as archives. A running node
-/// reloads that list, and an older one ignores it.
-pub fn config(node: &BizraNode, name: &str, namespace: &str, file: String, archives: Option<&[String]>) -> ConfigMap {
+/// The `ConfigMap` with a node's configuration file, and with the files that list its archives and backup nodes. A
+/// running node reloads these lists, and an older one ignores them.
+pub fn config(node: &BizraNode, name: &str, namespace: &str, file: String, lists: &[(&str, Vec<String>)]) -> ConfigMap {
     let mut data = BTreeMap::from([(FILE.to_owned(), file)]);
-    data.extend(archives.map(|archives| (ARCHIVES_FILE.to_owned(), archives.join("\n"))));
+    data.extend(lists.iter().map(|(file, names)| ((*file).to_owned(), names.join("\n"))));
     ConfigMap {
         metadata: ObjectMeta {
             name: Some(names::config(name)),

@@ -12,12 +12,16 @@ pub const FILE: &str = "genesis.json";
 
 /// Builds the `ConfigMap`. These exact bytes are the genesis permanently; they are never serialized again.
 pub fn config_map(network: &str, namespace: &str, genesis: &GenesisFile) -> Result<ConfigMap, CeremonyError> {
-    let file = genesis.to_json()?;
+    Ok(of_file(network, namespace, &genesis.genesis.chain_id, genesis.to_json()?))
+}
+
+/// Builds the `ConfigMap` of an existing genesis file.
+pub fn of_file(network: &str, namespace: &str, chain_id: &str, file: String) -> ConfigMap {
     let hash = hash(&file);
     let mut all_labels = labels::of_network(network);
-    all_labels.insert(labels::CHAIN_ID.to_owned(), genesis.genesis.chain_id.clone());
+    all_labels.insert(labels::CHAIN_ID.to_owned(), chain_id.to_owned());
     all_labels.insert(labels::GENESIS_HASH.to_owned(), labels::genesis_label(&hash).to_owned());
-    Ok(ConfigMap {
+    ConfigMap {
         metadata: ObjectMeta {
             name: Some(names::genesis(network)),
             namespace: Some(namespace.to_owned()),
@@ -28,7 +32,7 @@ pub fn config_map(network: &str, namespace: &str, genesis: &GenesisFile) -> Resu
         immutable: Some(true),
         data: Some(BTreeMap::from([(FILE.to_owned(), file)])),
         binary_data: None,
-    })
+    }
 }
 
 /// The hash that identifies a genesis file, in lowercase hex.

@@ -31,6 +31,10 @@ pub const ROTATION: &str = "bizra.io/rotation";
 pub const NODE: &str = "bizra.io/node";
 /// Name of the `NodePool`.
 pub const POOL: &str = "bizra.io/pool";
+/// Label of the pods that may reach an object store.
+pub const BUCKET: &str = "bizra.io/bucket";
+/// Annotation with a hash of the genesis and the recipients for which a seed was encrypted.
+pub const ENCRYPTED_FOR: &str = "bizra.io/encrypted-for";
 /// Chain a volume or genesis belongs to.
 pub const CHAIN_ID: &str = "bizra.io/chain-id";
 /// First half of the genesis hash (a label holds at most 63 characters); the annotation of this name has all of it.

@@ -1,5 +1,6 @@
 //! Pure builders that derive Kubernetes objects from their owner. They read neither a clock nor the API server.
 
+pub mod backup;
 pub mod budget;
 pub mod claim;
 pub mod config_map;
@@ -10,6 +11,7 @@ pub mod labels;
 pub mod names;
 pub mod network_policy;
 pub mod node;
+pub mod owners;
 pub mod platform;
 pub mod pod;
 pub mod projection;

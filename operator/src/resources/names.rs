@@ -125,6 +125,16 @@ pub fn is_projection(network: &str, name: &str) -> bool {
     name.strip_prefix(network).is_some_and(|rest| rest.starts_with("-projection-"))
 }
 
+/// The pool of a network's backup node, and the network policy that lets nodes reach buckets.
+pub fn backup(network: &str) -> String {
+    format!("{network}-backup")
+}
+
+/// The `ConfigMap` with the encrypted seed of a network's owners.
+pub fn encrypted_seed(network: &str) -> String {
+    format!("{network}-encrypted-seed")
+}
+
 /// The disruption budget of a pool.
 pub fn pool_budget(pool: &str) -> String {
     format!("{pool}-pool")

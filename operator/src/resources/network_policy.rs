@@ -81,6 +81,21 @@ pub fn clients_policy(
     is_wanted.then(|| policy(network, names::clients_policy(name), name, namespace, spec))
 }
 
+/// Builds the policy that lets the pods that use a bucket connect to any address. A policy cannot select a host name,
+/// and the client also needs the cloud's token service.
+pub fn buckets_policy(network: &Network, name: &str, namespace: &str) -> NetworkPolicy {
+    let mut selected = labels::selector(name);
+    selected.insert(labels::BUCKET.to_owned(), "true".to_owned());
+    let any_port = NetworkPolicyPort { protocol: Some("TCP".to_owned()), port: None, end_port: None };
+    let spec = NetworkPolicySpec {
+        pod_selector: Some(selector(selected)),
+        policy_types: Some(vec!["Egress".to_owned()]),
+        ingress: None,
+        egress: Some(vec![NetworkPolicyEgressRule { to: None, ports: Some(vec![any_port]) }]),
+    };
+    policy(network, names::backup(name), name, namespace, spec)
+}
+
 /// Admits the callers of the nodes: gateways, and clients unless they go through a gateway.
 fn callers(network: &Network, name: &str, service_target: ServiceTarget) -> Vec<NetworkPolicyIngressRule> {
     let gateways = || from(Some(vec![pods(Role::Gateway.selector(name))]), &CLIENT_PORTS);

@@ -83,10 +83,15 @@ pub fn settled_image<'a>(nodes: impl Iterator<Item = &'a BizraNode> + Clone) -> 
     recorded.map(parse_image).or_else(|| own.find(|image| image.repository.is_some()).cloned())
 }
 
-/// The desired template of a Network, with a complete image.
+/// The desired template of a Network's validators: with a complete image, and without access to a bucket.
 pub fn template(network: &Network, default_image: &ImageSpec) -> NodeTemplate {
     let template = &network.spec.template;
-    NodeTemplate { image: complete_image(&template.image, default_image), ..template.clone() }
+    NodeTemplate {
+        image: complete_image(&template.image, default_image),
+        backup: None,
+        restore: None,
+        ..template.clone()
+    }
 }
 
 /// Rewrites the template's quantities to the notation that existing nodes use, if the values are equal. Changing

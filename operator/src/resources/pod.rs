@@ -16,7 +16,12 @@ use k8s_openapi::{
     },
 };
 
-use super::{controlled_by, labels, names, node, platform::Platform, revision};
+use super::{
+    backup::{self, Buckets},
+    controlled_by, labels, names, node,
+    platform::Platform,
+    revision,
+};
 use crate::api::{BizraNode, HostSpread, ImageSpec, NodeTemplate};
 
 /// Where the volume is mounted.
@@ -35,6 +40,8 @@ pub const RESET_CONTAINER: &str = "reset";
 pub const GENESIS_CONTAINER: &str = "genesis";
 /// Name prefix of the numbered init containers that apply the owners' signed chain restarts.
 pub const RESTART_CONTAINER: &str = "restart-";
+/// Init container that restores an empty database from a backup.
+pub const RESTORE_CONTAINER: &str = "restore";
 /// Where the restart documents are mounted, one directory each.
 const RESTARTS_DIR: &str = "/etc/bizra/restarts";
 /// The node itself.
@@ -82,6 +89,8 @@ pub struct Inputs<'a> {
     /// `ConfigMap`s with the chain's restart documents. They are not part of the revision, because a running node has
     /// already applied them.
     pub restarts: &'a [String],
+    /// The buckets that the pod may use. A node that validates has none.
+    pub buckets: Buckets<'a>,
     /// Cluster-wide pod requirements.
     pub platform: Platform,
     /// The repair to perform. It is not part of the revision, because the pod is up to date once the repair is done.
@@ -117,6 +126,12 @@ pub fn pod(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> Result<Pod, se
     let template = &owner.spec.template;
     let network = owner.spec.network_ref.name.as_str();
     let mut spec = pod_spec(owner, name, inputs);
+    if let Some(backup) = inputs.buckets.backup {
+        backup::add_backup(&mut spec, network, backup);
+    }
+    if let Some(restore) = inputs.buckets.restore {
+        backup::add_restore(&mut spec, restore, inputs.buckets.until);
+    }
     let revision = revision::of_pod(&spec, &template.pod.labels, &template.pod.annotations, inputs.config)?;
 
     // The following changes do not affect the revision, because running pods need not be recreated for them.
@@ -128,6 +143,9 @@ pub fn pod(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> Result<Pod, se
     }
     all_labels.extend(labels::of_node(network, name));
     all_labels.insert(labels::COMPONENT.to_owned(), inputs.component.label().to_owned());
+    if inputs.buckets.are_used() {
+        all_labels.insert(labels::BUCKET.to_owned(), "true".to_owned());
+    }
     if let Some(pool) = label(&owner.metadata, labels::POOL) {
         all_labels.insert(labels::POOL.to_owned(), pool.to_owned());
     }
@@ -303,7 +321,7 @@ fn add_reset(spec: &mut PodSpec, repair: &PodRepair<'_>) {
     init.insert(at + 1, reset);
 }
 
-/// Applies the documents in order, after the genesis is pinned. A document that is already applied is skipped.
+/// Applies the documents in order, after the genesis is pinned and before a restore. A document that is already applied is skipped.
 fn add_restarts(spec: &mut PodSpec, documents: &[String]) {
     for (number, document) in (1..).zip(documents) {
         let name = format!("{RESTART_CONTAINER}{number}");
@@ -318,7 +336,8 @@ fn add_restarts(spec: &mut PodSpec, documents: &[String]) {
             .volume_mounts
             .get_or_insert_default()
             .extend([mount("config", CONFIG_DIR, true), mount(&name, &directory, true)]);
-        init.push(apply);
+        let before_restore = init.iter().position(|container| container.name == RESTORE_CONTAINER);
+        init.insert(before_restore.unwrap_or(init.len()), apply);
         spec.volumes.get_or_insert_default().push(config_volume(&name, document.clone(), None));
     }
 }

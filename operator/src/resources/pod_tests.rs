@@ -37,6 +37,7 @@ fn built_on(
         config: "x",
         image: &image,
         component,
+        buckets: Buckets::default(),
         restarts: &[],
         platform,
         traces: None,

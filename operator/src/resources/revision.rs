@@ -23,6 +23,8 @@ pub fn of_template(template: &NodeTemplate) -> Result<String, serde_json::Error>
         storage: _,
         retention,
         archive,
+        backup,
+        restore,
         resources,
         node_selector,
         tolerations,
@@ -53,6 +55,9 @@ pub fn of_template(template: &NodeTemplate) -> Result<String, serde_json::Error>
     // Later fields count only if they are set, so that existing revisions do not change.
     if let Some(limit) = protocol_version_limit {
         fields["protocolVersionLimit"] = json!(limit);
+    }
+    if backup.is_some() || restore.is_some() {
+        fields["buckets"] = json!([backup, restore]);
     }
     hash(fields)
 }

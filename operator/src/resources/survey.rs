@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::{Container, EnvVar, Pod};
 
 use super::{
     config_map,
-    pod::{self, CONFIG_DIR, Inputs, KEY_CONTAINER, NODE_CONTAINER, RESTART_CONTAINER},
+    pod::{self, CONFIG_DIR, Inputs, KEY_CONTAINER, NODE_CONTAINER, RESTART_CONTAINER, RESTORE_CONTAINER},
 };
 use crate::api::BizraNode;
 
@@ -21,7 +21,8 @@ pub fn pod(owner: &BizraNode, node: &str, inputs: &Inputs<'_>) -> Result<Pod, se
     let Some(spec) = &mut pod.spec else { return Ok(pod) };
     // A volume without keys gets new ones, as in the pod of a new node.
     spec.init_containers.iter_mut().flatten().for_each(quiet);
-    let is_needed = |name: &str| name == KEY_CONTAINER || name.starts_with(RESTART_CONTAINER);
+    let is_needed =
+        |name: &str| [KEY_CONTAINER, RESTORE_CONTAINER].contains(&name) || name.starts_with(RESTART_CONTAINER);
     spec.init_containers.get_or_insert_default().retain(|container| is_needed(&container.name));
     spec.containers.retain(|container| container.name == NODE_CONTAINER);
     for container in &mut spec.containers {
@@ -38,5 +39,7 @@ pub fn pod(owner: &BizraNode, node: &str, inputs: &Inputs<'_>) -> Result<Pod, se
 /// Disables logging, because the container's log is the report.
 fn quiet(container: &mut Container) {
     let level = EnvVar { name: "BIZRA_LOG".to_owned(), value: Some("off".to_owned()), value_from: None };
-    container.env = Some(vec![level]);
+    let variables = container.env.get_or_insert_default();
+    variables.retain(|variable| variable.name != level.name);
+    variables.push(level);
 }

@@ -8,6 +8,7 @@ mod crash;
 mod advice;
 mod argocd;
 mod argocd_health;
+mod backup;
 mod ceremony;
 mod changes;
 mod crashes;

@@ -299,6 +299,7 @@ async fn an_operator_with_permissions_in_one_namespace_runs_a_network_only_there
     assert!(Api::<Pod>::namespaced(client.clone(), &other.namespace).list(&ListParams::default()).await.is_err());
 
     let settings = Settings {
+        owner_seed_recipients: Vec::new(),
         operator_namespace: OWN.to_owned(),
         default_image: parse_image("localhost/bizra:dev"),
         status_interval: Duration::from_mins(1),

@@ -95,6 +95,9 @@ async fn authors_are_limited(scenario: &Scenario) {
             json!({"gateway": {"rateLimit": {"redisAddress": "redis:1", "redisTls": {"caSecret": owner}}}}),
             "Secret owner",
         ),
+        (json!({"backup": {"url": "s3://ledger", "secret": {"name": "store-bucket"}}}), ""),
+        (json!({"backup": {"url": "s3://ledger", "secret": owner}}), "Secret owner"),
+        (json!({"backup": {"url": "s3://ledger", "serviceAccountName": "admin"}}), "service account admin"),
         (json!({"serviceAccountName": "admin"}), "service account admin"),
         (json!({"gateway": {"serviceAccountName": "admin"}}), "service account admin"),
         (

@@ -318,6 +318,7 @@ fn count_mismatches(
 fn start(run: &Arc<Run>, stale_view: Option<StaleView>) -> (Arc<Proxy>, AbortOnDrop) {
     let proxy = Proxy::new(run, cluster().operator(), stale_view);
     let settings = Settings {
+        owner_seed_recipients: Vec::new(),
         // Use a separate namespace, so that the operators of other plans do not garbage-collect its contents.
         operator_namespace: run.namespace.clone(),
         default_image: parse_image("localhost/bizra:dev"),

@@ -53,6 +53,11 @@ impl Chain {
         Self::start_in(&["--accounts", "2000"], collector.map(|collector| ("BIZRA_TRACES", collector)).as_slice())
     }
 
+    /// Starts a devnet whose nodes all write a backup to this URL.
+    pub fn start_backed_up(url: &str) -> Self {
+        Self::start_in(&["--epoch-blocks", "64", "--accounts", "100"], &[("BIZRA_BACKUP", url)])
+    }
+
     fn start_with(arguments: &[&str]) -> Self {
         Self::start_in(arguments, &[])
     }

@@ -236,6 +236,16 @@ groups:
           summary: "The read model of {{ $labels.pod }} differs from the chain"
           description: "Accounts in the read model differ from those that a node reports at the same height."
           runbook_url: docs/runbooks/projection-behind.md
+      - alert: BizraBackupBehind
+        expr: |
+          min by (namespace, network) (bizra_backup_lag_seconds) > 120
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The backup of {{ $labels.network }} is behind the chain"
+          description: "A restore would lose the last {{ $value | humanizeDuration }} of blocks."
+          runbook_url: docs/runbooks/backup-behind.md
       - alert: BizraGatewayFailing
         expr: |
           sum by (namespace, network) (rate(envoy_http_downstream_rq_xx{job="bizra-gateway",envoy_http_conn_manager_prefix="edge",envoy_response_code_class="5"}[5m]))

@@ -48,6 +48,8 @@ pub struct Observed {
     pub voters: Vec<String>,
     /// The network's other nodes that keep all their blocks.
     pub keepers: Vec<Keeper>,
+    /// Names of the nodes that are meant to write a backup.
+    pub backups: Vec<String>,
     /// The Validator that can rotate this node's key on the chain.
     pub key_rotator: Option<String>,
     /// The node that has replaced this one as a validator.
@@ -124,6 +126,9 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
 
     let keepers = history::keepers(nodes.iter().map(Arc::as_ref).filter(|other| other.name_any() != name));
 
+    let writes_backup = |node: &&Arc<BizraNode>| node.spec.template.backup.is_some();
+    let backups = nodes.iter().filter(writes_backup).map(|node| node.name_any()).collect();
+
     let key = (namespace, name);
     let (mut idle, last_height) = (SignedDuration::ZERO, context.probes.last_height(&key));
     let reported = if let Some(target) = pod.as_ref().and_then(|pod| probe_target(pod, network.as_ref())) {
@@ -149,6 +154,7 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
         followers,
         voters,
         keepers,
+        backups,
         key_rotator,
         replaced_by,
         pod,

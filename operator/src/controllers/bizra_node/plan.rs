@@ -2,7 +2,10 @@
 
 mod volume;
 
-use bizra_proto::{PEERS_MAX, configuration::ARCHIVES_FILE};
+use bizra_proto::{
+    PEERS_MAX,
+    configuration::{ARCHIVES_FILE, BACKUPS_FILE},
+};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::ResourceExt as _;
 use serde_json::json;
@@ -29,6 +32,7 @@ use crate::{
     },
     planted::{self, Bug},
     resources::{
+        backup::Buckets,
         config_map::{self, Neighbors, NodeSettings},
         genesis,
         labels::{self, Component},
@@ -331,6 +335,12 @@ impl Planner<'_> {
         projection::history_address(network, &network.name_any())
     }
 
+    /// The buckets in the node's spec, unless it is or will be a validator.
+    fn buckets(&self) -> Buckets<'_> {
+        let validates = self.component() == Component::Validator || self.observed.voters.contains(&self.name);
+        if validates { Buckets::default() } else { Buckets::of(&self.node.spec.template) }
+    }
+
     /// Whether the node has voting power.
     fn has_power(&self) -> bool {
         quorum::has_power_now(self.node, self.observed.reported.status())
@@ -412,10 +422,13 @@ impl Planner<'_> {
         let text = config_map::node_file(&self.name, &self.namespace, network_name, volume_id, neighbors, settings)
             .map_err(|error| ReconcileError::Build(error.to_string()))?;
         let pod_part = config_map::pod_part(&text);
+        let mut backups = self.observed.backups.clone();
+        backups.retain(|name| followers.contains(name) && !self.observed.voters.contains(name) && *name != self.name);
+        backups.sort_unstable();
         // An apply removes only a key that an apply has set. A list from the `ConfigMap`'s creation is emptied first.
-        let is_listed = self.listed_archives().is_some_and(|listed| !listed.is_empty());
-        let archives = (is_listed || !archives.is_empty()).then_some(archives.as_slice());
-        let desired = config_map::config(self.node, &self.name, &self.namespace, text, archives);
+        let mut lists = vec![(ARCHIVES_FILE, archives), (BACKUPS_FILE, backups)];
+        lists.retain(|(file, names)| !names.is_empty() || self.listed(file).is_some_and(|listed| !listed.is_empty()));
+        let desired = config_map::config(self.node, &self.name, &self.namespace, text, &lists);
         if self.observed.config.is_none() {
             // Use create, which detects an unrelated `ConfigMap` with this name. The cache would not contain one.
             self.step(Write::Create(Manifest::of(&desired)?.stamped()), None);
@@ -425,9 +438,9 @@ impl Planner<'_> {
         Ok(Some(pod_part))
     }
 
-    /// The list of archives in the node's `ConfigMap`.
-    fn listed_archives(&self) -> Option<&str> {
-        self.observed.config.as_ref()?.data.as_ref()?.get(ARCHIVES_FILE).map(String::as_str)
+    /// A list of peers in the node's `ConfigMap`.
+    fn listed(&self, file: &str) -> Option<&str> {
+        self.observed.config.as_ref()?.data.as_ref()?.get(file).map(String::as_str)
     }
 
     /// Returns false and records a blocker if an object with this name exists and is not ours.
@@ -487,6 +500,7 @@ impl Planner<'_> {
                 traces_ca: self.observed.network.as_ref().and_then(|network| network.spec.traces_ca.as_deref()),
                 traces: self.observed.network.as_ref().and_then(|network| network.spec.traces_endpoint.as_deref()),
                 restarts: self.observed.network.as_ref().map_or(&[], |network| &network.spec.restarts),
+                buckets: self.buckets(),
                 platform: self.observed.platform,
                 repair,
             },
@@ -678,7 +692,7 @@ impl Planner<'_> {
             return None;
         }
         let parts = genesis.into_iter().chain(certificates.map(String::as_str)).chain(fence).chain(followers);
-        let parts: Vec<&str> = parts.chain(self.listed_archives()).collect();
+        let parts: Vec<&str> = parts.chain(self.listed(ARCHIVES_FILE)).collect();
         (!parts.is_empty()).then(|| short_hash(parts.join("\0").as_bytes()))
     }
 }

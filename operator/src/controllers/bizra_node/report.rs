@@ -407,7 +407,7 @@ fn pod_failure(pod: &Pod) -> Option<Reason> {
     let ordered = pod.spec.as_ref().and_then(|spec| spec.init_containers.as_ref());
     let ordered = || ordered.into_iter().flatten().map(|container| container.name.as_str());
     let reset = ordered().find(|name| *name == pod::RESET_CONTAINER);
-    let restarts = ordered().filter(|name| name.starts_with(pod::RESTART_CONTAINER));
+    let restarts = ordered().filter(|name| name.starts_with(pod::RESTART_CONTAINER) || *name == pod::RESTORE_CONTAINER);
     let expected =
         [Some(pod::KEY_CONTAINER), reset, Some(pod::GENESIS_CONTAINER)].into_iter().flatten().chain(restarts);
     for name in expected {
@@ -426,6 +426,9 @@ fn pod_failure(pod: &Pod) -> Option<Reason> {
             return Some(match name {
                 pod::KEY_CONTAINER => Reason::new("KeyPending", "the node is generating or loading its keys"),
                 pod::RESET_CONTAINER => Reason::new("ResettingDatabase", "the database is being moved aside"),
+                pod::RESTORE_CONTAINER => {
+                    Reason::new("Restoring", "the database is being restored; the container's log shows the progress")
+                }
                 name if name.starts_with(pod::RESTART_CONTAINER) => {
                     Reason::new("ApplyingRestart", "the node is applying a chain restart signed by the owners")
                 }

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// Executes the steps in order, and stops at the first write that fails or loses a race. The exception is a rejected
-/// write to a Service (for example, because of its annotations) or to part of a gateway, which must not block validator
+/// write to a Service (for example, because of its annotations) or to part of a gateway or a backup, which must not block validator
 /// creation or certificate renewal.
 pub(super) async fn act(
     context: &Context,
@@ -47,7 +47,7 @@ pub(super) async fn act(
         match context.write(&write).await {
             Ok(WriteOutcome::Written) => emit(context, network, event),
             Ok(WriteOutcome::Superseded | WriteOutcome::Refused(_)) => break,
-            Err(error) if error.is_refusal() && is_for_clients(&write) => {
+            Err(error) if error.is_refusal() && is_optional(&write) => {
                 refused.get_or_insert(error);
             }
             Err(error) => return Err(error.into()),
@@ -56,8 +56,8 @@ pub(super) async fn act(
     refused.map_or(Ok(()), |error| Err(error.into()))
 }
 
-fn is_for_clients(write: &Write) -> bool {
-    matches!(write.target().kind(), "Service" | "Deployment" | "HorizontalPodAutoscaler")
+fn is_optional(write: &Write) -> bool {
+    matches!(write.target().kind(), "Service" | "Deployment" | "HorizontalPodAutoscaler" | "NodePool")
 }
 
 fn emit(context: &Context, network: &Network, event: Option<Reason>) {

@@ -30,6 +30,9 @@ pub(super) fn adoptions(network: &Network, observed: &Observed) -> Vec<(Write, R
     writes.extend(shared(network, observed.nodes_service.iter().chain(&observed.api_service)));
     writes.extend(shared(network, &observed.budget));
     writes.extend(shared(network, observed.policy.iter().chain(&observed.clients_policy)));
+    writes.extend(shared(network, &observed.backup.pool));
+    writes.extend(shared(network, &observed.backup.policy));
+    writes.extend(shared(network, &observed.backup.seed));
     if let Ok(gateway) = &observed.gateway {
         writes.extend(shared(network, &gateway.config_maps));
         writes.extend(shared(network, &gateway.services));

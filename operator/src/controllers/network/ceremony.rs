@@ -1,8 +1,8 @@
 //! Determines the state of the genesis ceremony (G1, G2). Performs no I/O.
 //!
 //! An existing genesis is authoritative. If it is missing but a volume is pinned to one, that genesis must be restored,
-//! because a new one would start a different chain. A genesis is composed only if no volume is pinned and every
-//! validator has proven its key. The keys come from a single list of all pods, each with the UID of the PVC that holds
+//! because a new one would start a different chain. The same holds if the spec names a genesis hash. A genesis is
+//! composed only if no volume is pinned and every validator has proven its key. The keys come from a single list of all pods, each with the UID of the PVC that holds
 //! its key. The chain starts at the newest protocol version that the reports name, and with the spec's policy if that
 //! version has one.
 
@@ -119,6 +119,10 @@ pub(super) fn chain_of(network: &Network, config_map: &ConfigMap) -> Result<(Gen
     if genesis.chain_id != network.spec.chain_id {
         return Err(other(format!("its chain ID is {}, not {}", genesis.chain_id, network.spec.chain_id)));
     }
+    let hash = genesis::hash(file);
+    if let Some(declared) = network.spec.genesis_hash.as_ref().filter(|declared| **declared != hash) {
+        return Err(other(format!("its hash is {hash}, but spec.genesisHash is {declared}")));
+    }
     let wanted = &network.spec.genesis;
     let theirs: BTreeSet<_> = genesis.accounts.iter().map(|account| (&account.address, &account.balance)).collect();
     let ours: BTreeSet<_> = wanted.accounts.iter().map(|account| (&account.address, &account.balance)).collect();
@@ -134,7 +138,6 @@ pub(super) fn chain_of(network: &Network, config_map: &ConfigMap) -> Result<(Gen
     if !(0..).zip(&genesis.validators).all(is_ours) {
         return Err(other("it names validators of another network".to_owned()));
     }
-    let hash = genesis::hash(file);
     Ok((genesis, hash))
 }
 
@@ -170,6 +173,13 @@ pub fn assess(
             },
         },
         None if !pinned.is_empty() => Ceremony::Stalled(genesis_lost(network, &pinned)),
+        None if network.spec.genesis_hash.is_some() => Ceremony::Stalled(Reason::new(
+            "GenesisMissing",
+            format!(
+                "spec.genesisHash declares that the chain exists, but ConfigMap {} is missing; import it from the backup with `kubectl bizra restore` (docs/backup.md)",
+                names::genesis(&network.name_any())
+            ),
+        )),
         None => compose(network, readings, protocol_version(chain_id, pods, claims), seed, now_milliseconds),
     }
 }

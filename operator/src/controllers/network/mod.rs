@@ -4,6 +4,7 @@
 pub(super) mod act;
 mod adoption;
 pub mod authorities;
+pub mod backup;
 pub mod canary;
 pub mod ceremony;
 mod disruptions;
@@ -149,7 +150,7 @@ async fn observe_and_plan(
     network: &Network,
 ) -> Result<Option<(Network, observe::Observed, plan::Plan)>, ReconcileError> {
     let Some(network) = observe::network(context, source, network).await? else { return Ok(None) };
-    let observed = observe::observe(context, source, &network).await?;
+    let observed = Box::pin(observe::observe(context, source, &network)).await?;
     let plan = plan::plan(&network, &observed, &context.settings.default_image)?;
     Ok(Some((network, observed, plan)))
 }

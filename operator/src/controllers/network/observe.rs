@@ -91,6 +91,8 @@ pub struct Observed {
     pub projection_pods: Vec<Pod>,
     /// Why those of them that are running cannot write to their stores, by pod name.
     pub store_errors: BTreeMap<String, String>,
+    /// The resources of the backup.
+    pub backup: super::backup::Parts,
     /// The CAs: one, or two during a rotation.
     pub authorities: Vec<StoredAuthority>,
     /// The name and error of a CA Secret that cannot be read.
@@ -185,6 +187,7 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
     };
     let needs_owners = genesis.is_none() || network.metadata.deletion_timestamp.is_some();
     Ok(Observed {
+        backup: super::backup::observe(context, network, &nodes, genesis.as_ref()).await?,
         now: Timestamp::now(),
         operator_namespace: context.settings.operator_namespace.clone(),
         platform: context.settings.platform,

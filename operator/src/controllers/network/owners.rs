@@ -8,7 +8,7 @@ use bizra_proto::{
     parameters::Parameters,
     policy::Policy,
 };
-use k8s_openapi::{ByteString, api::core::v1::Secret};
+use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt as _, api::ObjectMeta};
 
 use crate::{
@@ -18,8 +18,8 @@ use crate::{
     },
     controllers::{Context, ReconcileError, reading},
     domain::conditions::Reason,
-    ledger::{OwnerSeed, SEED},
-    resources::{controlled_by, labels, names},
+    ledger::OwnerSeed,
+    resources::{self, controlled_by, labels, names},
     runtime::{Manifest, Write},
 };
 
@@ -53,24 +53,7 @@ pub fn name_of(network: &Network) -> String {
 pub(in crate::controllers) fn create(network: &Network, operator_namespace: &str) -> Result<Write, ReconcileError> {
     let (namespace, name) = (network.namespace().unwrap_or_default(), network.name_any());
     let seed = OwnerSeed::generate().map_err(|error| ReconcileError::Build(error.to_string()))?;
-    let secret = name_of(network);
-    let mut all_labels = labels::of_network(&name);
-    all_labels.insert(labels::NETWORK_NAMESPACE.to_owned(), namespace);
-    all_labels.insert(labels::CHAIN_ID.to_owned(), network.spec.chain_id.clone());
-    all_labels.insert(labels::OWNERS.to_owned(), secret.clone());
-    let secret = Secret {
-        metadata: ObjectMeta {
-            name: Some(secret),
-            namespace: Some(operator_namespace.to_owned()),
-            labels: Some(all_labels),
-            annotations: Some([labels::retained()].into()),
-            ..ObjectMeta::default()
-        },
-        data: Some([(SEED.to_owned(), ByteString(seed.as_bytes().to_vec()))].into()),
-        type_: Some("Opaque".to_owned()),
-        immutable: Some(true),
-        ..Secret::default()
-    };
+    let secret = resources::owners::secret((&namespace, &name), &network.spec.chain_id, operator_namespace, &seed);
     Ok(Write::Create(Manifest::of(&secret)?))
 }
 

@@ -10,6 +10,7 @@ use serde_json::json;
 use super::{
     adoption,
     authorities::{self, Decision},
+    backup,
     ceremony::{Ceremony, assess},
     disruptions, estate,
     membership::{self, Membership},
@@ -29,7 +30,7 @@ use crate::{
     },
     planted::{self, Bug},
     resources::{
-        budget, config_map,
+        self, budget, config_map,
         gateway::{self, Role},
         genesis, labels, names, network_policy, node as node_builder, projection,
         service::{self, ServiceTarget},
@@ -312,6 +313,7 @@ impl Planner<'_> {
                 self.plan.stalled = jailings::suspension(self.network, &self.plan.jailings);
             }
         }
+        self.backup()?;
         self.gateway()?;
         self.projections(default_image)
     }
@@ -349,6 +351,21 @@ impl Planner<'_> {
             None if serving.is_none() => ServiceTarget::Nodes,
             _ => ServiceTarget::Either,
         }
+    }
+
+    /// Plans the backup node and what it needs, once the chain exists.
+    fn backup(&mut self) -> Result<(), ReconcileError> {
+        let (network, Observed { backup: live, nodes, .. }) = (self.network, self.observed);
+        if !matches!(self.plan.ceremony, Ceremony::Done { .. }) {
+            return Ok(());
+        }
+        let policy = || network_policy::buckets_policy(network, &self.name, &self.namespace);
+        self.policy(live.policy.as_ref(), backup::uses_buckets(network, nodes).then(policy))?;
+        if live.new_seed.is_some() || !backup::wants_seed(network, nodes) {
+            self.align(live.seed.as_slice(), live.new_seed.as_slice())?;
+        }
+        let pool = network.spec.template.backup.as_ref().map(|spec| resources::backup::pool(network, spec));
+        self.align(live.pool.as_slice(), pool.as_slice())
     }
 
     /// Plans the gateway. It comes last, because only clients depend on it, not the chain.

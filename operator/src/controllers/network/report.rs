@@ -9,6 +9,7 @@ use kube::{Resource as _, ResourceExt as _};
 
 use super::{
     authorities::Stage,
+    backup,
     ceremony::{self, Ceremony},
     observe::Observed,
     plan::{Plan, serving},
@@ -78,7 +79,7 @@ pub async fn report(
 
 /// The part of a status whose changes are written immediately.
 fn without_counters(status: &NetworkStatus) -> NetworkStatus {
-    NetworkStatus { height: None, lag: None, validator_set: None, ..status.clone() }
+    NetworkStatus { height: None, lag: None, validator_set: None, backup: None, ..status.clone() }
 }
 
 /// The validator set recorded in the status.
@@ -194,6 +195,10 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
         let (condition_status, reason) = projections::readiness(network, observed);
         conditions.set(condition::PROJECTIONS_READY, condition_status, &reason);
     }
+    if let Some(spec) = &network.spec.template.backup {
+        let (condition_status, reason) = backup::condition(network, spec, observed);
+        conditions.set(condition::BACKUP_CURRENT, condition_status, &reason);
+    }
     let in_force = policy::in_force(observed);
     let (condition_status, reason) = policy::condition(network, observed, in_force);
     conditions.set(condition::POLICY_APPLIED, condition_status, &reason);
@@ -208,6 +213,7 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
         observed_generation: generation,
         operator: Some(observed.operator_namespace.clone()),
         endpoints: endpoints(network, observed),
+        backup: backup::status(network, observed),
         conditions: conditions.finish(),
         validators: ValidatorCounts {
             desired: network.spec.validators,

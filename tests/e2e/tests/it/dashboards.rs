@@ -50,6 +50,8 @@ async fn every_dashboard_panel_has_data_for_a_running_network() -> Result<(), Sc
     for name in ["network", "node", "operator"] {
         let dashboard = read(name, &scenario.namespace);
         let expressions = dashboard.panels.iter().flat_map(|panel| &panel.targets).map(|(expression, _)| expression);
+        // This network has no backup. The monitoring test covers that panel.
+        let expressions = expressions.filter(|expression| !expression.contains("bizra_backup_"));
         let silent = expressions.filter(|expression| prometheus.query_range(expression, SECONDS).1.is_empty());
         empty.extend(silent.cloned());
         if let Some(directory) = &pictures {

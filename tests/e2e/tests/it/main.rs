@@ -4,6 +4,7 @@
 
 mod admission;
 mod alerts;
+mod backup;
 mod changes;
 mod dashboards;
 mod ends;

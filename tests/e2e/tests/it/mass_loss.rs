@@ -73,7 +73,7 @@ pub(crate) fn restart_chain(scenario: &Scenario, page: &str) {
         output = shell.run(command);
     }
     let draft = &output[output.find("bizra-node recover draft").unwrap()..];
-    let draft: Vec<&str> = draft.lines().take_while(|line| !line.starts_with('[')).collect();
+    let draft: Vec<&str> = draft.lines().take_while(|line| !line.is_empty() && !line.starts_with('[')).collect();
     shell.run(&draft.join("\n"));
 
     let files = "--document bizra-recover-demo/restart.json --genesis bizra-recover-demo/genesis.json";

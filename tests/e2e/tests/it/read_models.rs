@@ -16,7 +16,7 @@ use tokio_postgres::NoTls;
 type Outcome = Result<(), ScenarioError>;
 
 /// Returns an address of this machine that pods can reach: the source address of its route to a host.
-fn own_address(of_a_host: &str) -> Ipv4Addr {
+pub(crate) fn own_address(of_a_host: &str) -> Ipv4Addr {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).unwrap();
     socket.connect(of_a_host).unwrap();
     match socket.local_addr().unwrap().ip() {

@@ -62,7 +62,8 @@ fn rules_and_dashboards_query_only_existing_metrics() {
 
 #[test]
 fn a_healthy_network_fills_every_panel_and_raises_no_alert() {
-    let chain = Chain::start();
+    let bucket = tempfile::tempdir().unwrap();
+    let chain = Chain::start_backed_up(&format!("file://{}", bucket.path().display()));
     let ports: Vec<u16> = (0..4).map(|node| chain.monitoring_port(node)).collect();
     let prometheus = Prometheus::start(&ports);
     let _load = chain.load(600);

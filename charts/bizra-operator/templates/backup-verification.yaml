@@ -1,0 +1,76 @@
+{{- range .Values.backupVerifications }}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ printf "%s-verify-%s" (include "bizra-operator.name" $ | trunc 24 | trimSuffix "-") .name }}
+  namespace: {{ $.Release.Namespace }}
+  labels: {{- include "bizra-operator.labels" $ | nindent 4 }}
+spec:
+  schedule: {{ .schedule | default "17 3 * * 0" | quote }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 1
+      template:
+        metadata:
+          labels:
+            app.kubernetes.io/name: bizra-backup-verification
+        spec:
+          restartPolicy: Never
+          automountServiceAccountToken: false
+          {{- with .serviceAccountName }}
+          serviceAccountName: {{ . | quote }}
+          {{- end }}
+          {{- with $.Values.imagePullSecrets }}
+          imagePullSecrets: {{- toYaml . | nindent 12 }}
+          {{- end }}
+          nodeSelector: {{- toYaml (merge (dict) $.Values.nodeSelector (dict "kubernetes.io/os" "linux")) | nindent 12 }}
+          {{- with $.Values.tolerations }}
+          tolerations: {{- toYaml . | nindent 12 }}
+          {{- end }}
+          securityContext:
+            runAsNonRoot: true
+            seccompProfile: {type: RuntimeDefault}
+            {{- if not (include "bizra-operator.idsFromPlatform" $) }}
+            runAsUser: 65532
+            runAsGroup: 65532
+            {{- end }}
+          containers:
+            - name: verify
+              image: {{ include "bizra-operator.nodeImage" $ | quote }}
+              imagePullPolicy: {{ $.Values.image.pullPolicy }}
+              command: [bizra-node, backup, verify]
+              args:
+                - {{ .url | quote }}
+                - --genesis-hash={{ .genesisHash }}
+                {{- range .restartHashes }}
+                - --restart-hash={{ . }}
+                {{- end }}
+                - --from={{ .from | default "snapshot" }}
+                - --work-dir=/work
+                {{- if .secretName }}
+                - --bucket-settings=/etc/bizra/bucket
+                {{- end }}
+                {{- if .serviceAccountName }}
+                - --cloud-identity
+                {{- end }}
+              terminationMessagePolicy: FallbackToLogsOnError
+              resources: {{- toYaml (.resources | default (dict "requests" (dict "cpu" "250m" "memory" "1Gi") "limits" (dict "memory" "1Gi"))) | nindent 16 }}
+              securityContext:
+                allowPrivilegeEscalation: false
+                readOnlyRootFilesystem: true
+                capabilities: {drop: [ALL]}
+              volumeMounts:
+                - {name: work, mountPath: /work}
+                {{- if .secretName }}
+                - {name: bucket, mountPath: /etc/bizra/bucket, readOnly: true}
+                {{- end }}
+          volumes:
+            - name: work
+              emptyDir: {sizeLimit: {{ .sizeLimit | default "20Gi" | quote }}}
+            {{- with .secretName }}
+            - name: bucket
+              secret: {secretName: {{ . | quote }}}
+            {{- end }}
+{{- end }}

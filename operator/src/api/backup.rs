@@ -1,0 +1,110 @@
+//! Settings and status of backups.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{SecretReference, schema::OBJECT_NAME};
+
+const URL: &str = r"^(s3|gs|az)://[a-zA-Z0-9][-a-zA-Z0-9._]*(/[-a-zA-Z0-9._=]+)*/?$";
+
+/// A continuous backup of the chain in an object store.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = [{
+    "rule": "has(self.secret) || has(self.serviceAccountName)",
+    "message": "a backup needs credentials; set backup.secret, or backup.serviceAccountName for a cloud identity"
+}]))]
+pub struct BackupSpec {
+    /// The bucket and an optional prefix: `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX` or `az://CONTAINER/PREFIX`.
+    #[schemars(length(max = 512), regex(pattern = URL))]
+    pub url: String,
+
+    /// Secret with the bucket's settings, such as `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_REGION`,
+    /// `AWS_ENDPOINT_URL` and `ca.crt`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret: Option<SecretReference>,
+
+    /// Service account of the backup node's pod, whose cloud identity supplies the credentials. Validators must not
+    /// use the same account.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253), regex(pattern = OBJECT_NAME))]
+    pub service_account_name: Option<String>,
+
+    /// How the seed of the owner keys is protected. A lost chain cannot be resumed without it. `Encrypted` adds it to
+    /// the backup, encrypted to the chart's `ownerSeedRecipients`. `External` states that you back it up yourself.
+    #[serde(default)]
+    pub owner_seed: OwnerSeedBackup,
+
+    /// Whether the backup node of a Network is an archive, so that a backup that is added later still begins with the
+    /// first block.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub full_history: bool,
+}
+
+/// How the seed of the owner keys is protected.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OwnerSeedBackup {
+    /// It is part of the backup.
+    #[default]
+    Encrypted,
+    /// It is backed up by other means.
+    External,
+}
+
+/// The backup from which a full node with an empty volume gets the chain.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = [{
+    "rule": "has(self.secret) || has(self.serviceAccountName)",
+    "message": "a restore needs credentials; set restore.secret, or restore.serviceAccountName for a cloud identity"
+}]))]
+pub struct RestoreSpec {
+    /// The backup, as in `backup.url`.
+    #[schemars(length(max = 512), regex(pattern = URL))]
+    pub url: String,
+
+    /// Secret with the bucket's settings. Read access is enough, and only the init container gets it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret: Option<SecretReference>,
+
+    /// Service account of the pod, whose cloud identity supplies the credentials.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253), regex(pattern = OBJECT_NAME))]
+    pub service_account_name: Option<String>,
+
+    /// Where the restore begins. Defaults to `Genesis` for an archive, and to `Snapshot` otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<RestorePoint>,
+}
+
+/// Where a restore begins.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RestorePoint {
+    /// The newest snapshot.
+    Snapshot,
+    /// The first block, which restores the full history.
+    Genesis,
+}
+
+impl From<&BackupSpec> for RestoreSpec {
+    fn from(backup: &BackupSpec) -> Self {
+        let BackupSpec { url, secret, service_account_name, .. } = backup.clone();
+        Self { url, secret, service_account_name, from: None }
+    }
+}
+
+/// What the backup can restore.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupStatus {
+    /// Height of the last block.
+    pub height: i64,
+    /// Hash of that block.
+    #[schemars(length(max = 64))]
+    pub block_hash: String,
+    /// Time of that block.
+    pub time: Time,
+    /// Height of the newest snapshot, or 0 if a restore begins with the first block.
+    pub snapshot_height: i64,
+}
