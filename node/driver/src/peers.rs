@@ -65,7 +65,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             PeerMessage::Range(blocks, certificate) => self.turn.push_event(Event::Range(blocks, certificate)),
             PeerMessage::Status(height) => {
                 self.catch_up.note_height(from, height);
-                if self.network_height().0 > self.core.anchor().height().0 + STATUS_GAP {
+                let own = self.core.anchor().height();
+                if self.network_height().0 > own.0 + STATUS_GAP || (height > own && self.precedes_restart(own)) {
                     self.catch_up.want_range(self.now);
                 }
             }
@@ -267,9 +268,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             }
         }
         if self.catch_up.range_due().is_some_and(|due| due <= self.now) {
-            let behind = self.network_height() > self.core.anchor().height();
-            self.catch_up.note_range_requested(self.now, behind);
-            let next = self.core.anchor().height().next();
+            let own = self.core.anchor().height();
+            self.catch_up.note_range_requested(self.now, self.network_height() > own || self.precedes_restart(own));
+            let next = own.next();
             // Blocks arrive faster than bodies, so do not add to a full execution queue. Blocks after the end of an
             // epoch cannot be verified until this node has executed enough to know the next validators.
             let has_capacity = self.execution.queue().len() < WAITING_BLOCKS_MAX && !self.core.is_over();
@@ -277,6 +278,12 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 self.turn.send(Destination::One(peer), PeerMessage::FetchRange(next));
             }
         }
+    }
+
+    /// True if a pinned restart proves that the chain has later blocks. Only a full node may still have them, and the
+    /// validators that could vouch for their height may be gone.
+    fn precedes_restart(&self, height: Height) -> bool {
+        self.settings.restarts.last().is_some_and(|restart| height < restart.block.height)
     }
 
     /// Returns the hinted peer if there is one, and otherwise picks one of the candidates.
@@ -295,6 +302,14 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             // peer.
             let own = self.keys.public_key();
             others = self.settings.nodes.iter().filter(|(key, _)| Some(**key) != own).map(|(_, node)| *node).collect();
+        }
+        let executed = self.executed();
+        if candidates == Candidates::Ahead && self.precedes_restart(executed) {
+            let ahead = self.catch_up.heights().filter(|(_, height)| *height > executed);
+            let ahead: Vec<NodeIndex> = ahead.map(|(node, _)| node).collect();
+            if !ahead.is_empty() {
+                others = ahead;
+            }
         }
         if candidates == Candidates::Ahead && !self.catch_up.sources.is_empty() {
             others.clone_from(&self.catch_up.sources);

@@ -90,7 +90,7 @@ impl BackupService {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (stop, stopped) = oneshot::channel();
         let thread = std::thread::Builder::new().name("backup".to_owned()).spawn(move || {
-            crate::background::yield_here();
+            // The thread keeps its priority: whatever it has not uploaded is lost with the cluster.
             let mut worker = Worker { setup, writer: None, has_failed: false, warning: Throttle::default() };
             runtime.block_on(worker.run(stopped));
             // A name lookup that hangs must not delay the node's exit.
