@@ -134,12 +134,13 @@ fn a_chain_that_loses_every_volume_twice_is_restored_from_its_backup() {
         }
         wait_backed_up(&devnet, "snapshot_height", 1);
         drop(backup);
+        // A validator that is stopped while it lacks a batch cannot report.
+        drop(traffic);
         let lost = devnet.wait_height(3, devnet.height(3).unwrap() + 5);
         if let [(first, _)] = &documents[..] {
             assert_cut_off_validator_stays_silent(&mut devnet, first);
         }
         (0..4).for_each(|node| devnet.kill(node));
-        drop(traffic);
 
         lose_everything(&devnet, round);
         let config = devnet.configuration_file(WRITER);

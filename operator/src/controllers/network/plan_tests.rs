@@ -387,7 +387,7 @@ fn only_an_object_with_the_networks_own_labels_and_no_controller_is_adopted() {
         );
     }
     assert_eq!(planned(&|node| node.spec.network_ref.name = "other".to_owned()), none);
-    let controller = crate::resources::controlled_by(&node(3));
+    let controller = resources::controlled_by(&node(3));
     assert_eq!(planned(&|node| node.metadata.owner_references = Some(vec![controller.clone()])), none);
 }
 
