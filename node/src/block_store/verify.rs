@@ -264,7 +264,8 @@ impl<'a> ChainCheck<'a> {
                 Some(next) if (next.hash(), next.version) != (boundary.validators, boundary.version.0) => {
                     return Err("it names the wrong validator set or version for the next epoch".to_owned());
                 }
-                None if height <= self.executed => {
+                // A restart at this block skips that epoch.
+                None if height <= self.executed && self.keys.restarts.at(height, block.digest()).is_none() => {
                     return Err("the validators of the next epoch are not known".to_owned());
                 }
                 _ => {}

@@ -80,7 +80,7 @@ fn a_validator_without_a_database_joins_at_a_snapshot_resumes_after_a_kill_and_v
     }
     assert!(resumed, "{}", devnet.log(3));
     devnet.wait_height(3, start);
-    assert!(devnet.log(3).contains("the database begins at a snapshot"), "{}", devnet.log(3));
+    assert!(devnet.log(3).contains("installed the database that was built"), "{}", devnet.log(3));
     assert!(!has_block(&devnet, 3, start - 150), "blocks before the snapshot must be absent");
 
     // No node reports the old payment as not applied, although it has expired and v3 has no receipt for it.
