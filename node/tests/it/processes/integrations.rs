@@ -9,7 +9,7 @@ use bizra_test_support::{HANG_TIMEOUT, wait};
 use rustls::{ServerConnection, StreamOwned};
 
 use crate::common::devnet::Devnet;
-use crate::common::process::Process;
+use crate::common::process::{Process, command};
 
 /// The command of a node whose system has no CA certificates.
 fn node_without_system_cas(devnet: &Devnet) -> Command {
@@ -42,6 +42,13 @@ fn traces_are_sent_to_a_collector_with_a_private_ca() {
         collector.set_nonblocking(true).unwrap();
         let url = format!("https://localhost:{}", collector.local_addr().unwrap().port());
         let _node = Process::quiet(node_without_system_cas(&devnet).env("BIZRA_TRACES", url).env("BIZRA_CA", setting));
+        // Only one block in a hundred has spans, unless it has a traced transaction.
+        devnet.wait_ready(0);
+        let mut pay =
+            command(&["tx", "send", "--key", &devnet.path("account.key"), "--node", &devnet.url(0), "--wait"]);
+        pay.args(["--to", &"07".repeat(32), "--amount", "1"]);
+        pay.env("TRACEPARENT", format!("00-{}-{}-01", "ab".repeat(16), "cd".repeat(8)));
+        assert!(pay.output().unwrap().status.success());
         let (stream, _) = wait("the node to connect", || collector.accept().ok());
         stream.set_read_timeout(Some(HANG_TIMEOUT)).unwrap();
         let mut preface = [0; 14];
