@@ -10,7 +10,7 @@ use bizra_proto::exit::{ExitReason, Termination};
 use bizra_proto::port::on_this_host;
 use bizra_proto::v1::NodeStatus;
 use bizra_simplex::types::Height;
-use bizra_simplex::{Block, Protocol, Version};
+use bizra_simplex::{Protocol, Version};
 use bizra_transaction::ChainId;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -138,7 +138,7 @@ impl Node {
         )?;
 
         let folders = DatabaseFolders::new(&configuration.data_dir);
-        let genesis_block = Block::genesis(genesis.hash, genesis.genesis.time_milliseconds);
+        let genesis_block = genesis.block();
         let data_dir = configuration.data_dir.clone();
         let rebuild = |error: StorageError| rebuild_hint(error.into(), &data_dir);
         if configuration.retention.archive {

@@ -56,8 +56,7 @@ impl Replay {
         snapshot_epoch: Option<Epoch>,
     ) -> Result<Self, BackupError> {
         let failed = |error: &dyn std::fmt::Display| StorageError::Failed(error.to_string());
-        let blocks =
-            BlockStore::open(database.clone(), Block::genesis(genesis.hash, genesis.genesis.time_milliseconds))?;
+        let blocks = BlockStore::open(database.clone(), genesis.block())?;
         let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new()).map_err(|error| failed(&error))?;
         let ledger = Ledger::open(database.clone(), &genesis.genesis, genesis.policy, genesis.hash, metrics);
         let ledger = ledger.map_err(|error| failed(&error))?.with_restarts(restarts.ledger());

@@ -26,8 +26,6 @@ use crate::storage::{Database, StorageError, cannot};
 
 /// Objects that are downloaded ahead of the one being executed.
 const OBJECTS_AHEAD: usize = 4;
-/// Epoch links per write.
-const LINKS_PER_WRITE: usize = 1_024;
 
 /// Where a restore begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -43,7 +41,7 @@ pub enum RestorePoint {
 pub struct RestoreOptions {
     /// Where to begin.
     pub from: RestorePoint,
-    /// The highest block to restore. Later blocks are given up.
+    /// The highest block to restore. Later blocks are discarded.
     pub until: Option<u64>,
 }
 
@@ -82,7 +80,7 @@ pub async fn restore(
     let folders = DatabaseFolders::new(data_dir);
     let mut restore = Restore { bucket, layout: Layout(genesis.hash), genesis, restarts, options, progress };
     match restore.run(&folders.restoring()).await {
-        Ok(restored) => Ok(folders.finish_restoring(&restore.genesis_block()).map(|()| restored)?),
+        Ok(restored) => Ok(folders.finish_restoring(&genesis.block()).map(|()| restored)?),
         Err(error @ BackupError::Request { .. }) => Err(error),
         Err(error) => folders.remove_restoring().map_err(BackupError::from).and(Err(error)),
     }
@@ -93,12 +91,8 @@ impl Restore<'_> {
         self.options.until.unwrap_or(u64::MAX)
     }
 
-    fn genesis_block(&self) -> Block {
-        Block::genesis(self.genesis.hash, self.genesis.genesis.time_milliseconds)
-    }
-
     fn block_store(&self, database: &Database) -> Result<BlockStore, StorageError> {
-        BlockStore::open(database.clone(), self.genesis_block())
+        BlockStore::open(database.clone(), self.genesis.block())
     }
 
     /// Opens the staging database. It is new unless an earlier run with the same options has stored a block.
@@ -162,16 +156,8 @@ impl Restore<'_> {
         .await?;
         let Some(proven) = newest else { return Ok(None) };
         snapshots::download(place, &proven, (database, store), self.progress).await?;
-        let (blocks, epoch) = (self.block_store(database)?, proven.epoch.epoch());
-        let (mut writes, mut count) = (database.writes(), 0_usize);
-        walked.read(|link| {
-            count += 1;
-            if count.is_multiple_of(LINKS_PER_WRITE) {
-                std::mem::replace(&mut writes, database.writes()).commit_unsynced()?;
-            }
-            if link.block.epoch < epoch { blocks.put_link(&mut writes, &link) } else { Ok(()) }
-        })?;
-        writes.commit_unsynced()?;
+        let epoch = proven.epoch.epoch();
+        walked.store(database, &self.block_store(database)?, epoch)?;
         Ok(Some(epoch))
     }
 
@@ -213,7 +199,7 @@ impl Restore<'_> {
         if replay.next() > until {
             return Ok(false);
         }
-        let advice = format!("; to give up the later blocks, pass --until {}", replay.next() - 1);
+        let advice = format!("; to discard the later blocks, pass --until {}", replay.next() - 1);
         if let Some(error) = first_error {
             return Err(BackupError::Incomplete(format!("{error}{advice}")));
         }

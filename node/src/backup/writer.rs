@@ -2,11 +2,12 @@
 //! may stop at any point, and several may run at once.
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use bizra_simplex::Block;
 use bizra_simplex::types::{Epoch, Height};
 use bytes::Bytes;
+use jiff::Timestamp;
 
 use super::bucket::Bucket;
 use super::layout::{FORMAT, content_hash};
@@ -70,10 +71,6 @@ pub(super) struct Writer {
     upload: Option<Upload>,
     /// The encrypted seed that is known to be in the bucket.
     pub(super) owner_seed: Option<Bytes>,
-}
-
-fn now_seconds() -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs().cast_signed())
 }
 
 impl Writer {
@@ -177,7 +174,8 @@ impl Writer {
         after_gap.is_some()
             || snapshot.is_none_or(|last| {
                 *block_bytes > self.limits.replay_bytes.max(last.bytes)
-                    || now_seconds().saturating_sub(last.written_seconds) > self.limits.snapshot_age_seconds
+                    || Timestamp::now().as_second().saturating_sub(last.written_seconds)
+                        > self.limits.snapshot_age_seconds
             })
     }
 
@@ -206,7 +204,7 @@ impl Writer {
         }
         let (cutoff, bytes) = (upload.named.cutoff, upload.bytes);
         tracing::info!(height = cutoff, bytes, "uploaded a snapshot");
-        self.position.snapshot = Some(StoredSnapshot { cutoff, written_seconds: now_seconds(), bytes });
+        self.position.snapshot = Some(StoredSnapshot { cutoff, written_seconds: Timestamp::now().as_second(), bytes });
         (self.upload, self.position.block_bytes) = (None, 0);
         if self.position.after_gap.take().is_some() {
             self.position.restorable = self.source.blocks.get(Height(self.position.next - 1))?.map(|last| last.block);

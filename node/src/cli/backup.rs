@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use bizra_simplex::Block;
 use bizra_simplex::types::{Digest, Height};
@@ -126,7 +126,7 @@ pub struct RestoreArgs {
     /// Where to begin. Defaults to `genesis` for an archive, and to `snapshot` otherwise.
     #[arg(long, value_enum, value_name = "POINT")]
     from: Option<RestorePoint>,
-    /// Stop at the last certificate at or below this height, and give up the later blocks.
+    /// Stop at the last certificate at or below this height, and discard the later blocks.
     #[arg(long, value_name = "HEIGHT")]
     until: Option<u64>,
     /// Succeed without a change if the node already has blocks.
@@ -166,10 +166,6 @@ impl BackupCommand {
             () = signals.wait_for(false) => Err(CliError::Interrupted),
         }
     }
-}
-
-fn now() -> Duration {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
 /// Describes the last block of a backup, as JSON and as text.
@@ -225,7 +221,7 @@ impl VerifyArgs {
 
 /// The height of a stopped node's last finalized block.
 fn finalized_height(folders: &DatabaseFolders, genesis: &LoadedGenesis) -> Result<Height, CliError> {
-    let block = Block::genesis(genesis.hash, genesis.genesis.time_milliseconds);
+    let block = genesis.block();
     if folders.database().exists() && Database::is_in_use(&folders.database()).map_err(CliError::stopped)? {
         return Err(CliError::failed("a running node is using this database; stop it first"));
     }
@@ -247,7 +243,7 @@ impl RestoreArgs {
         let restarts = PinnedRestarts::load(&signer, &genesis).map_err(CliError::stopped)?;
         match finalized_height(&DatabaseFolders::new(data_dir), &genesis) {
             Ok(Height(0)) => {}
-            // The node itself reports a corrupt database, in the way that leads to its repair.
+            // The node itself reports a corrupt database, which starts its repair.
             Ok(_) | Err(CliError::Stopped(_)) if self.if_empty => {
                 return self.output.print(&json!({}), |_| format!("{name} has a database; nothing was changed"));
             }
@@ -286,7 +282,7 @@ impl FetchArgs {
         let failed = |error| CliError::Failed(format!("cannot create {}: {error}", self.out.display()));
         fs::create_dir(&self.out).map_err(failed)?;
         files.iter().try_for_each(|(name, content)| fs::write(self.out.join(name), content)).map_err(failed)?;
-        let age = head.written_seconds.map(|written| now().as_secs().cast_signed().saturating_sub(written));
+        let age = head.written_seconds.map(|written| jiff::Timestamp::now().as_second().saturating_sub(written));
         if let Some(age) = age.filter(|age| *age < RECENT_SECONDS) {
             progress(format_args!(
                 "warning: the backup was written {age} s ago, so the chain may still be running; restarting a running \

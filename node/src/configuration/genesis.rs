@@ -5,6 +5,7 @@ use std::path::Path;
 
 use bizra_proto::ceremony::{Genesis, GenesisFile, decode_hex, genesis_hash};
 use bizra_proto::policy::Policy;
+use bizra_simplex::Block;
 use bizra_simplex::types::{Digest, Power, ValidatorIndex};
 
 use super::ConfigurationError;
@@ -46,6 +47,11 @@ impl LoadedGenesis {
         let genesis =
             Self::parse(&file).map_err(|source| ConfigurationError::Genesis { path: path.to_owned(), source });
         Ok((genesis?, file))
+    }
+
+    /// The block at height 0.
+    pub fn block(&self) -> Block {
+        Block::genesis(self.hash, self.genesis.time_milliseconds)
     }
 
     /// Checks the bytes of a genesis file.

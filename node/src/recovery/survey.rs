@@ -85,7 +85,7 @@ impl Volume {
             return Ok(None);
         }
         let database = Database::open_read_only(&self.folders.database())?;
-        let genesis_block = Block::genesis(self.genesis.hash, self.genesis.genesis.time_milliseconds);
+        let genesis_block = self.genesis.block();
         let blocks = BlockStore::open(database.clone(), genesis_block)?;
         Ok(Some((database, blocks)))
     }

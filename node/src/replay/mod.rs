@@ -110,7 +110,7 @@ pub fn replay(
     depth: Depth,
     mut progress: impl FnMut(u64, u64),
 ) -> Result<ReplayReport, ReplayError> {
-    let genesis_block = Block::genesis(genesis.hash, genesis.genesis.time_milliseconds);
+    let genesis_block = genesis.block();
     let blocks = BlockStore::open(source.clone(), genesis_block.clone())?;
     let reader = LedgerReader::new(source.clone());
     let (oldest, executed) = (reader.oldest()?, reader.totals()?.height);

@@ -58,9 +58,6 @@ const CHUNK_KEY: u8 = b'j';
 /// Part of the target. A partial download without it has no running lattice hash, and cannot be resumed.
 const TARGET_VERSION: u8 = 2;
 
-/// Epoch links per write to the new database.
-const LINKS_PER_WRITE: usize = 1_024;
-
 fn chunk_key(index: u32) -> Vec<u8> {
     [&[CHUNK_KEY][..], &index.to_be_bytes()].concat()
 }
@@ -603,14 +600,8 @@ impl Joiner {
         let Fetching { database, cutoff, manifest, .. } = *fetching;
         {
             let store = BlockStore::open(database.clone(), self.chain.genesis.clone())?;
-            let (mut writes, mut links) = (database.writes(), 0_usize);
-            self.walked.read(|link| {
-                links += 1;
-                if links.is_multiple_of(LINKS_PER_WRITE) {
-                    std::mem::replace(&mut writes, database.writes()).commit_unsynced()?;
-                }
-                store.put_link(&mut writes, &link)
-            })?;
+            self.walked.store(&database, &store, Epoch(u64::MAX))?;
+            let mut writes = database.writes();
             store.finalize(&mut writes, blocks, finalization)?;
             for index in 0..manifest.len() as u32 {
                 writes.delete(Family::Ledger, &chunk_key(index))?;

@@ -7,8 +7,12 @@ use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 
 use bizra_driver::light::Link;
+use bizra_simplex::types::Epoch;
 
-use crate::storage::{StorageError, cannot};
+use crate::block_store::BlockStore;
+use crate::storage::{Database, StorageError, cannot};
+
+const LINKS_PER_WRITE: usize = 1_024;
 
 /// Links in the order in which they were added. The file has no name, so a crash leaves nothing behind.
 pub(crate) struct VerifiedLinks {
@@ -38,6 +42,19 @@ impl VerifiedLinks {
         file.write_all_at(&record, self.bytes).map_err(cannot("write", &self.path))?;
         self.bytes += record.len() as u64;
         Ok(())
+    }
+
+    /// Writes the links of the epochs before `end` to a database, without syncing it.
+    pub(crate) fn store(&self, database: &Database, blocks: &BlockStore, end: Epoch) -> Result<(), StorageError> {
+        let (mut writes, mut count) = (database.writes(), 0_usize);
+        self.read(|link| {
+            count += 1;
+            if count.is_multiple_of(LINKS_PER_WRITE) {
+                std::mem::replace(&mut writes, database.writes()).commit_unsynced()?;
+            }
+            if link.block.epoch < end { blocks.put_link(&mut writes, &link) } else { Ok(()) }
+        })?;
+        writes.commit_unsynced()
     }
 
     /// Passes each link to `take`.
@@ -70,7 +87,7 @@ mod tests {
     fn links_are_read_back_in_order_and_a_changed_byte_is_detected() {
         let mut chain = TestChain::new();
         chain.run_to(70);
-        let stored = chain.blocks.links(bizra_simplex::types::Epoch(0), 64).unwrap();
+        let stored = chain.blocks.links(Epoch(0), 64).unwrap();
         assert_eq!(stored.len(), 2);
         let folder = tempfile::tempdir().unwrap();
         let mut links = VerifiedLinks::new(folder.path().join("links"));

@@ -183,7 +183,9 @@ impl SnapshotStore {
     /// Opens the snapshot at a cut-off height, if it is kept.
     pub fn open_snapshot(&self, cutoff: u64) -> Option<OpenSnapshot> {
         let manifest = self.manifest(cutoff)?;
-        Some(OpenSnapshot { cutoff, manifest, file: File::open(self.path(cutoff).join(CHUNKS)).ok()? })
+        let file = File::open(self.path(cutoff).join(CHUNKS));
+        let file = file.inspect_err(|error| tracing::warn!(cutoff, %error, "cannot open a stored snapshot")).ok()?;
+        Some(OpenSnapshot { cutoff, manifest, file })
     }
 
     /// Begins to store the snapshot at a cut-off height.

@@ -36,7 +36,7 @@ impl Chain {
         };
         Self {
             rules: crate::light::chain_rules(genesis),
-            genesis: Block::genesis(genesis.hash, genesis.genesis.time_milliseconds),
+            genesis: genesis.block(),
             members: genesis.validators.iter().map(member).collect(),
             epoch_blocks: genesis.genesis.parameters.epoch_blocks,
             restarts,

@@ -155,7 +155,7 @@ enum Command {
         /// Directory to create; defaults to `bizra-recover-NETWORK`.
         #[arg(long, value_name = "DIR")]
         out: Option<PathBuf>,
-        /// Restore the backup only up to this height, and give up the later blocks.
+        /// Restore the backup only up to this height, and discard the later blocks.
         #[arg(long, value_name = "HEIGHT")]
         until: Option<u64>,
         /// Maximum time to wait for each volume, such as 90s or 5m. A restore may take longer.
