@@ -1,27 +1,5 @@
-//! The encoding of a signed transaction. It is canonical: a decoded transaction encodes to the same bytes.
-//!
-//! | offset | width | field |
-//! | --- | --- | --- |
-//! | 0 | 1 | version, 1 |
-//! | 1 | 1 | kind: 1 = transfer, the others in [`Operation`] and [`Ballot`] |
-//! | 2 | 32 | chain id, ASCII, zero-padded |
-//! | 34 | 32 | sender, an Ed25519 public key |
-//! | 66 | 8 | nonce |
-//! | 74 | 8 | fee, base units |
-//! | 82 | 8 | expiry height: invalid in blocks above it; never 0 |
-//! | 90 | b | kind-specific body |
-//! | 90+b | 64 | Ed25519 signature over `bizra/v1/transaction\0` and all bytes before it |
-//!
-//! The body of a transfer:
-//!
-//! | offset | width | field |
-//! | --- | --- | --- |
-//! | 90 | 32 | recipient |
-//! | 122 | 8 | amount, base units |
-//! | 130 | 2 | memo length, at most 512 |
-//! | 132 | m | memo, any bytes |
-//!
-//! Integers are big-endian.
+//! The encoding of a signed transaction, which `docs/wire-format.md` specifies. It is canonical: a decoded transaction
+//! encodes to the same bytes.
 
 use bizra_simplex::Protocol;
 use bytes::Bytes;
@@ -41,8 +19,8 @@ pub const TRANSACTION_MIN_BYTES: usize = 154;
 /// the sender is known.
 pub const TRANSACTION_MAX_BYTES: usize = 196 + MEMO_MAX_BYTES;
 
-const SIGNATURE_BYTES: usize = 64;
-const SIGNATURE_DOMAIN: &[u8] = b"bizra/v1/transaction\0";
+pub(crate) const SIGNATURE_BYTES: usize = 64;
+pub(crate) const SIGNATURE_DOMAIN: &[u8] = b"bizra/v1/transaction\0";
 
 /// The kind number of a transfer.
 const TRANSFER: u8 = 1;
@@ -118,19 +96,9 @@ pub struct Transfer<'a> {
 impl Transfer<'_> {
     /// Encodes and signs the transfer as the owner of `key`.
     pub fn sign(&self, key: &SigningKey) -> Result<Bytes, DecodeError> {
-        let memo_length = u16::try_from(self.memo.len())
-            .ok()
-            .filter(|&length| usize::from(length) <= MEMO_MAX_BYTES)
-            .ok_or(DecodeError::MemoTooLong(self.memo.len()))?;
-        let Self { chain, nonce, fee, expiry_height, .. } = *self;
-        let terms = Terms { chain, nonce, fee, expiry_height };
-        sign(&terms, TRANSFER, key, |buffer| {
-            buffer.extend_from_slice(&self.recipient.0);
-            buffer.extend_from_slice(&self.amount.to_be_bytes());
-            buffer.extend_from_slice(&memo_length.to_be_bytes());
-            buffer.extend_from_slice(self.memo);
-            Ok(())
-        })
+        let Self { chain, nonce, fee, expiry_height, recipient, amount, memo } = *self;
+        let action = AnyAction::Transfer { recipient, amount, memo };
+        sign(&Terms { chain, nonce, fee, expiry_height }, TRANSFER, key, |buffer| action.write(buffer))
     }
 }
 
@@ -168,22 +136,32 @@ fn sign(
     key: &SigningKey,
     body: impl FnOnce(&mut Vec<u8>) -> Result<(), DecodeError>,
 ) -> Result<Bytes, DecodeError> {
+    let mut buffer = message(Address(VerificationKeyBytes::from(key).into()), terms, kind, body)?;
+    let signature = key.sign(&buffer);
+    buffer.extend_from_slice(&signature.to_bytes());
+    Ok(Bytes::from(buffer).slice(SIGNATURE_DOMAIN.len()..))
+}
+
+/// Returns the bytes that the sender signs: the domain, and the transaction up to its signature.
+pub(crate) fn message(
+    sender: Address,
+    terms: &Terms,
+    kind: u8,
+    body: impl FnOnce(&mut Vec<u8>) -> Result<(), DecodeError>,
+) -> Result<Vec<u8>, DecodeError> {
     if terms.expiry_height == 0 {
         return Err(DecodeError::ZeroExpiryHeight);
     }
-    // The domain is written first, so that the message to sign is one slice, and is removed afterwards.
     let mut buffer = Vec::with_capacity(SIGNATURE_DOMAIN.len() + 256);
     buffer.extend_from_slice(SIGNATURE_DOMAIN);
     buffer.extend_from_slice(&[VERSION, kind]);
     buffer.extend_from_slice(terms.chain.as_bytes());
-    buffer.extend_from_slice(VerificationKeyBytes::from(key).as_ref());
+    buffer.extend_from_slice(&sender.0);
     buffer.extend_from_slice(&terms.nonce.to_be_bytes());
     buffer.extend_from_slice(&terms.fee.to_be_bytes());
     buffer.extend_from_slice(&terms.expiry_height.to_be_bytes());
     body(&mut buffer)?;
-    let signature = key.sign(&buffer);
-    buffer.extend_from_slice(&signature.to_bytes());
-    Ok(Bytes::from(buffer).slice(SIGNATURE_DOMAIN.len()..))
+    Ok(buffer)
 }
 
 /// What a transaction of protocol versions 1 to 3 does. [`AnyAction`] also has the later kinds.
@@ -238,6 +216,31 @@ impl AnyAction<'_> {
             Self::Operation(operation) => operation.name(),
             Self::Ballot(ballot) => ballot.name(),
         }
+    }
+
+    pub(crate) fn kind(&self) -> u8 {
+        match self {
+            Self::Transfer { .. } => TRANSFER,
+            Self::Operation(operation) => operation.kind(),
+            Self::Ballot(ballot) => ballot.kind(),
+        }
+    }
+
+    pub(crate) fn write(&self, buffer: &mut Vec<u8>) -> Result<(), DecodeError> {
+        match self {
+            Self::Transfer { memo, .. } if memo.len() > MEMO_MAX_BYTES => {
+                return Err(DecodeError::MemoTooLong(memo.len()));
+            }
+            Self::Transfer { recipient, amount, memo } => {
+                buffer.extend_from_slice(&recipient.0);
+                buffer.extend_from_slice(&amount.to_be_bytes());
+                buffer.extend_from_slice(&(memo.len() as u16).to_be_bytes());
+                buffer.extend_from_slice(memo);
+            }
+            Self::Operation(operation) => operation.write(buffer)?,
+            Self::Ballot(ballot) => ballot.write(buffer),
+        }
+        Ok(())
     }
 }
 

@@ -1,11 +1,14 @@
 //! The ledger's signed transaction: its encoding, identifiers and operations. Signers (clients, and the operator on
 //! behalf of a validator's owner) and the nodes that execute transactions share this code.
 
+mod address;
 mod ballot;
 mod codec;
 mod identifier;
 mod operation;
+mod unsigned;
 
+pub use address::AddressError;
 pub use ballot::Ballot;
 pub use codec::{
     Action, AnyAction, AnyTransaction, Debit, DecodeError, MEMO_MAX_BYTES, TRANSACTION_MAX_BYTES,
@@ -13,3 +16,4 @@ pub use codec::{
 };
 pub use identifier::{Address, ChainId, OPAQUE_CHAIN, TraceId, TransactionId};
 pub use operation::{Equivocation, KeyProof, Operation, Verify, verify};
+pub use unsigned::{UnsignedTransaction, WrongSignature};
