@@ -1033,12 +1033,12 @@ spec:
                       description: An account that is funded at height 0.
                       properties:
                         address:
-                          description: Ed25519 public key of the owner, as 64 lowercase hex digits.
+                          description: 'Address of the account: `bizra1…`, or 64 lowercase hex digits.'
                           maxLength: 64
                           type: string
                           x-kubernetes-validations:
-                          - message: an address must be 64 lowercase hex digits, as printed by `bizra-node keygen`
-                            rule: self.matches('^[0-9a-f]{64}$')
+                          - message: an address must be `bizra1` and 58 more characters, or 64 lowercase hex digits
+                            rule: self.matches('^([0-9a-f]{64}|bizra1[02-9ac-hj-np-z]{58})$')
                         balance:
                           description: 'Balance in base units: a decimal number of at most 18 digits, as a string.'
                           maxLength: 18
@@ -1943,7 +1943,7 @@ spec:
               rule: '!has(self.restore)'
             - message: spec.genesisHash cannot change once it is set; set it back, or delete the Network (its data is kept by default) and create it again
               rule: '!has(oldSelf.genesisHash) || (has(self.genesisHash) && self.genesisHash == oldSelf.genesisHash)'
-            - message: validators would share the backup's cloud identity; give spec.backup.serviceAccountName an account of its own
+            - message: validators would share the backup's cloud identity; set spec.backup.serviceAccountName to a separate account
               rule: '!has(self.backup) || !has(self.backup.serviceAccountName) || self.backup.serviceAccountName != (has(self.serviceAccountName) ? self.serviceAccountName : ''default'')'
           status:
             default:

@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::time::Duration;
 
+use bizra_client::MIN_HEIGHT;
 use bizra_ledger::Probation;
 use bizra_ledger::events::parameters_message;
 use bizra_proto::v1;
@@ -27,7 +28,6 @@ use super::trace::TRACEPARENT;
 use super::{Gateway, GatewayError, SHUTDOWN_GRACE, fairness};
 use crate::connections::ClientListener;
 use crate::mempool::{Admission, Naming, REQUEST_TRANSACTIONS_MAX};
-use crate::state::InclusionProof;
 use crate::state::OwnerState;
 
 /// Largest message: 1,024 transactions of the longest kind.
@@ -120,9 +120,6 @@ pub async fn serve_grpc(
         () = report => Ok(()),
     }
 }
-
-/// Request metadata key for the lowest height at which a query may be answered. The REST equivalent is `minHeight`.
-pub(crate) const MIN_HEIGHT: &str = "bizra-min-height";
 
 /// Implements the Ledger service on top of a gateway.
 pub struct LedgerService {
@@ -397,24 +394,6 @@ fn checkpoint_message(checkpoint: Checkpoint) -> v1::GetCheckpointResponse {
         height: checkpoint.height.0,
         state: checkpoint.state.0.to_vec(),
         receipts: checkpoint.receipts.0.to_vec(),
-    }
-}
-
-impl From<InclusionProof> for v1::GetProofResponse {
-    fn from(proof: InclusionProof) -> Self {
-        // This node built the proof, so its hex is valid.
-        let bytes = |text: &String| hex::decode(text).unwrap_or_default();
-        Self {
-            transaction_id: bytes(&proof.transaction_id),
-            height: proof.height,
-            index: proof.index,
-            outcome: proof.outcome.into(),
-            transactions: proof.transactions,
-            transaction_path: proof.transaction_path.iter().map(bytes).collect(),
-            receipt_path: proof.receipt_path.iter().map(bytes).collect(),
-            checkpoint: proof.checkpoint,
-            block_path: proof.block_path.iter().map(bytes).collect(),
-        }
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{Path, Query, State};
 use axum::{Extension, Json};
+use bizra_client::endpoint;
 use bizra_proto::v1;
 use bizra_proto::v1::history_client::HistoryClient;
 use bizra_transaction::Address;
@@ -13,12 +14,11 @@ use serde::{Deserialize, Serialize};
 use tonic::transport::Channel;
 use utoipa::{IntoParams, ToSchema};
 
-use super::http::path_bytes;
+use super::http::path_address;
 use super::problem::Problem;
 use super::queries::{MinHeight, QueryError};
 use super::{Gateway, fairness};
 use crate::event_store::Position;
-use crate::light::endpoint;
 
 /// Timeout for the read model, so that a client never waits longer than this for the node's response.
 const READ_MODEL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -158,7 +158,7 @@ pub(super) fn next(page: &v1::ListTransactionsResponse) -> Option<String> {
 #[utoipa::path(
     get,
     path = "/v1/accounts/{address}/transactions",
-    params(("address" = String, Path, description = "64 hex digits", pattern = "^(0x)?[0-9a-fA-F]{64}$"), HistoryQuery),
+    params(("address" = String, Path, description = "Bech32m, or 64 hex digits", pattern = "^((0x)?[0-9a-fA-F]{64}|bizra1[02-9ac-hj-np-z]{58})$"), HistoryQuery),
     responses((status = 200, description = "The transactions, newest first", body = HistoryBody), Problem),
 )]
 pub(super) async fn transactions(
@@ -167,7 +167,7 @@ pub(super) async fn transactions(
     query: Result<Query<HistoryQuery>, QueryRejection>,
     minimum: Option<Extension<MinHeight>>,
 ) -> Result<Json<HistoryBody>, Problem> {
-    let address = Address(path_bytes(address, "an address")?);
+    let address = path_address(address)?;
     let Query(query) = query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
     let minimum = minimum.map(|Extension(minimum)| minimum);
     let page = gateway.history(&address, place(query.before.as_deref())?, query.limit, minimum).await?;

@@ -9,7 +9,7 @@ use bizra_ledger::Probation;
 use bizra_proto::parameters::Parameters;
 use bizra_proto::v1;
 use bizra_simplex::Checkpoint;
-use bizra_transaction::{Address, TransactionId};
+use bizra_transaction::{Address, AddressError, TransactionId};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -68,10 +68,10 @@ pub(super) async fn transaction(
     id: Result<Path<String>, PathRejection>,
     query: Result<Query<TransactionQuery>, QueryRejection>,
 ) -> Result<Json<TransactionBody>, Problem> {
-    let id = path_bytes(id, "a transaction id")?;
+    let id = path_id(id)?;
     let Query(query) = query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
     let wait = Duration::from_millis(query.wait_milliseconds).min(WAIT_MAX);
-    let found = gateway.transaction(TransactionId(id), wait).await?;
+    let found = gateway.transaction(id, wait).await?;
     let receipt = found.receipt;
     Ok(Json(TransactionBody {
         id: receipt.id.to_string(),
@@ -119,7 +119,7 @@ fn height(query: Result<Query<HeightQuery>, QueryRejection>) -> Result<Option<u6
 #[utoipa::path(
     get,
     path = "/v1/accounts/{address}",
-    params(("address" = String, Path, description = "64 hex digits", pattern = "^(0x)?[0-9a-fA-F]{64}$"), HeightQuery),
+    params(("address" = String, Path, description = "Bech32m, or 64 hex digits", pattern = "^((0x)?[0-9a-fA-F]{64}|bizra1[02-9ac-hj-np-z]{58})$"), HeightQuery),
     responses((status = 200, description = "The account at the height given in the response", body = AccountBody), Problem),
 )]
 pub(super) async fn account(
@@ -127,7 +127,7 @@ pub(super) async fn account(
     address: Result<Path<String>, PathRejection>,
     query: Result<Query<HeightQuery>, QueryRejection>,
 ) -> Result<Json<AccountBody>, Problem> {
-    let address = Address(path_bytes(address, "an address")?);
+    let address = path_address(address)?;
     let wanted = height(query)?;
     let (account, height) = gateway.account(address, wanted).await?;
     let next_nonce = wanted.is_none().then(|| gateway.next_nonce(&address, &account));
@@ -146,7 +146,7 @@ pub(super) async fn proof(
     State(gateway): State<Gateway>,
     id: Result<Path<String>, PathRejection>,
 ) -> Result<Json<InclusionProof>, Problem> {
-    let id = TransactionId(path_bytes(id, "a transaction id")?);
+    let id = path_id(id)?;
     Ok(Json(gateway.proof(id).await?))
 }
 
@@ -201,7 +201,7 @@ pub(super) struct UnbondingBody {
 #[utoipa::path(
     get,
     path = "/v1/validators/{owner}",
-    params(("owner" = String, Path, description = "Address of the owner, 64 hex digits", pattern = "^(0x)?[0-9a-fA-F]{64}$"), HeightQuery),
+    params(("owner" = String, Path, description = "Address of the owner: Bech32m, or 64 hex digits", pattern = "^((0x)?[0-9a-fA-F]{64}|bizra1[02-9ac-hj-np-z]{58})$"), HeightQuery),
     responses((status = 200, description = "The validator", body = ValidatorBody), Problem),
 )]
 pub(super) async fn validator(
@@ -209,7 +209,7 @@ pub(super) async fn validator(
     owner: Result<Path<String>, PathRejection>,
     query: Result<Query<HeightQuery>, QueryRejection>,
 ) -> Result<Json<ValidatorBody>, Problem> {
-    let owner = Address(path_bytes(owner, "an address")?);
+    let owner = path_address(owner)?;
     let (OwnerState { validator, stake, turns, standing, ballots }, height) =
         gateway.validator(owner, height(query)?).await?;
     let unbonding = stake.unbonding.iter();
@@ -498,7 +498,14 @@ pub(super) async fn chain(State(gateway): State<Gateway>) -> Result<Json<ChainBo
     }))
 }
 
-pub(super) fn path_bytes(path: Result<Path<String>, PathRejection>, what: &str) -> Result<[u8; 32], Problem> {
+fn path_id(path: Result<Path<String>, PathRejection>) -> Result<TransactionId, Problem> {
     let Path(text) = path.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
-    hexadecimal::parse(&text).ok_or_else(|| Problem::bad_request(format!("{what} must be 64 hex digits")))
+    hexadecimal::parse(&text)
+        .map(TransactionId)
+        .ok_or_else(|| Problem::bad_request("a transaction id must be 64 hex digits"))
+}
+
+pub(super) fn path_address(path: Result<Path<String>, PathRejection>) -> Result<Address, Problem> {
+    let Path(text) = path.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
+    text.parse().map_err(|error: AddressError| Problem::bad_request(error.to_string()))
 }

@@ -54,8 +54,8 @@ use crate::monitoring::Traces;
 use crate::state::LedgerReader;
 
 pub use events::event_json;
+pub(crate) use grpc::fixed;
 pub use grpc::{LedgerEndpoint, ledger_endpoint, serve_grpc};
-pub(crate) use grpc::{MIN_HEIGHT, fixed};
 pub use history::history_client;
 pub use http_submissions::read_transaction;
 pub use metrics::GatewayMetrics;

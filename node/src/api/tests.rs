@@ -459,7 +459,7 @@ async fn a_stream_can_be_resumed_before_it_has_delivered_an_event() {
 /// A request with a minimum height that the node has not reached.
 fn ahead<T: Default>() -> tonic::Request<T> {
     let mut request = tonic::Request::new(T::default());
-    request.metadata_mut().insert(MIN_HEIGHT, 9.into());
+    request.metadata_mut().insert(bizra_client::MIN_HEIGHT, 9.into());
     request
 }
 

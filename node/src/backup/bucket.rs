@@ -169,7 +169,7 @@ impl Bucket {
     }
 
     fn failed(&self, action: &'static str, path: &str, error: &object_store::Error) -> BackupError {
-        let (mut cause, root) = (error.to_string(), crate::light::root_cause(error));
+        let (mut cause, root) = (error.to_string(), bizra_client::root_cause(error));
         if !cause.contains(&root) {
             cause = format!("{root} ({cause})");
         }

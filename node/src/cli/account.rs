@@ -2,20 +2,18 @@
 
 use std::path::PathBuf;
 
-use bizra_transaction::Address;
 use clap::Args;
 use serde::Serialize;
 
-use super::client::{self, NodeArgs};
+use super::client::NodeArgs;
 use super::output::OutputArgs;
-use super::owner_key;
 use super::termination::CliError;
-use crate::hexadecimal;
+use super::{address, owner_key};
 
 /// Show the balance and nonce of an account.
 #[derive(Args, Clone, Debug)]
 pub struct AccountCommand {
-    /// Address of the account, 64 hex digits.
+    /// Address of the account.
     #[arg(required_unless_present = "key", conflicts_with = "key")]
     pub address: Option<String>,
     /// Show the account that belongs to this key file instead.
@@ -45,9 +43,9 @@ impl AccountCommand {
     pub async fn run(self) -> Result<(), CliError> {
         let address = match (&self.key, &self.address) {
             (Some(path), _) => owner_key::address(&owner_key::read(path)?),
-            (None, address) => parse_address(address.as_deref().unwrap_or_default())?,
+            (None, text) => address::parse(text.as_deref().unwrap_or_default())?,
         };
-        let account = client::account_at(&mut self.node.connect().await?, address.0, self.height).await?;
+        let account = self.node.connect().await?.account_at(address, self.height).await?;
         let shown = Shown {
             address: address.to_string(),
             balance: account.balance.to_string(),
@@ -58,10 +56,4 @@ impl AccountCommand {
             format!("balance {}  nonce {}  (height {})", shown.balance, shown.nonce, shown.height)
         })
     }
-}
-
-/// Parses an address entered by a user.
-pub(super) fn parse_address(text: &str) -> Result<Address, CliError> {
-    let address = hexadecimal::parse(text).map(Address);
-    address.ok_or_else(|| CliError::Failed(format!("{text:?} is not an address; expected 64 hex digits")))
 }

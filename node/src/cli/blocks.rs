@@ -6,7 +6,7 @@ use bizra_proto::v1;
 use clap::Args;
 use serde::Serialize;
 
-use super::client::{self, NodeArgs};
+use super::client::NodeArgs;
 use super::output::OutputArgs;
 use super::termination::CliError;
 
@@ -76,12 +76,12 @@ impl From<v1::GetBlockResponse> for Shown {
 impl BlocksCommand {
     /// Runs the command.
     pub async fn run(self) -> Result<(), CliError> {
-        let mut client = self.node.connect().await?;
-        let last = client::chain(&mut client).await?.finalized_height;
+        let client = self.node.connect().await?;
+        let last = client.chain().await?.finalized_height;
         let first = self.from.unwrap_or_else(|| last.saturating_sub(self.limit - 1));
         let mut blocks = Vec::new();
         for height in first..first.saturating_add(self.limit).min(last.saturating_add(1)) {
-            let block = client.get_block(v1::GetBlockRequest { height }).await.map_err(client::refused)?;
+            let block = client.ledger().get_block(v1::GetBlockRequest { height }).await?;
             blocks.push(Shown::from(block.into_inner()));
         }
         self.output.print(&blocks, |blocks| table(blocks))

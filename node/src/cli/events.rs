@@ -7,7 +7,7 @@ use bizra_proto::v1;
 use bizra_proto::v1::events_client::EventsClient;
 use clap::Args;
 
-use super::client::{NodeArgs, refused};
+use super::client::NodeArgs;
 use super::output::{OutputArgs, OutputFormat, is_read};
 use super::termination::CliError;
 use crate::api::event_json;
@@ -43,8 +43,8 @@ impl EventsCommand {
             types: self.types,
             history_only: !self.follow,
         };
-        let mut client = EventsClient::new(self.node.channel().await?);
-        let mut events = client.subscribe(request).await.map_err(refused)?.into_inner();
+        let mut client = EventsClient::new(self.node.connect().await?.channel());
+        let mut events = client.subscribe(request).await?.into_inner();
         let mut out = std::io::BufWriter::new(std::io::stdout().lock());
         loop {
             // Flush the output before waiting for the next event.
@@ -58,7 +58,7 @@ impl EventsCommand {
                     events.message().await
                 }
             };
-            let Some(event) = next.map_err(refused)? else { break };
+            let Some(event) = next? else { break };
             let line = match self.output.output {
                 OutputFormat::Text => line(&event),
                 OutputFormat::Json => event_json(&event).to_string(),

@@ -1,5 +1,8 @@
-//! Reads and checks the files that users pass to commands.
+//! Reads and writes the files that users name in commands.
 
+use std::fs;
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use bizra_proto::text;
@@ -29,8 +32,30 @@ pub(super) fn read(path: &Path) -> Result<String, CliError> {
     text::read(path).map_err(|error| CliError::Failed(format!("cannot read {}: {error}", path.display())))
 }
 
+/// Reads a binary file.
+pub(super) fn read_bytes(path: &Path) -> Result<Vec<u8>, CliError> {
+    fs::read(path).map_err(|error| CliError::Failed(format!("cannot read {}: {error}", path.display())))
+}
+
 /// Reads a JSON file. `what` describes the expected content in the error message.
 pub(super) fn read_json<T: DeserializeOwned>(path: &Path, what: &str) -> Result<T, CliError> {
     let wrong = |error| CliError::Failed(format!("{} is not {what}: {error}", path.display()));
     serde_json::from_str(&read(path)?).map_err(wrong)
+}
+
+/// Writes a file that must not exist yet, atomically.
+pub(super) fn create(path: &Path, content: &[u8]) -> Result<(), CliError> {
+    if path.exists() {
+        return Err(CliError::Failed(format!("cannot write {}: it already exists; use another name", path.display())));
+    }
+    replace(path, content)
+}
+
+/// Writes a file atomically.
+pub(super) fn replace(path: &Path, content: &[u8]) -> Result<(), CliError> {
+    let aside = path.with_added_extension("new");
+    let file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&aside);
+    file.and_then(|mut file| file.write_all(content).and_then(|()| file.sync_all()))
+        .and_then(|()| fs::rename(&aside, path))
+        .map_err(|error| CliError::Failed(format!("cannot write {}: {error}", path.display())))
 }

@@ -13,7 +13,7 @@ use bizra_simplex::Protocol;
 use clap::Args;
 use serde::Serialize;
 
-use super::account::parse_address;
+use super::address;
 use super::files;
 use super::output::{OutputArgs, progress};
 use super::termination::CliError;
@@ -224,14 +224,15 @@ pub(super) fn set_owner(validators: &mut [GenesisValidator], text: &str) -> Resu
     let failed = |what: &str| CliError::Failed(format!("--owner {text}: {what}"));
     let (name, owner) = text.split_once(':').ok_or_else(|| failed("expected NAME:ADDRESS"))?;
     let mut named = validators.iter_mut().filter(|validator| validator.name == name);
-    named.next().ok_or_else(|| failed("no --validator has this name"))?.owner = Some(parse_address(owner)?.to_string());
+    named.next().ok_or_else(|| failed("no --validator has this name"))?.owner =
+        Some(address::parse(owner)?.to_string());
     Ok(())
 }
 
 fn read_account(text: &str) -> Result<GenesisAccount, CliError> {
     let (address, balance) =
         text.split_once(':').ok_or_else(|| CliError::Failed(format!("--account {text}: expected ADDRESS:BALANCE")))?;
-    Ok(GenesisAccount { address: parse_address(address)?.to_string(), balance: balance.trim().to_owned() })
+    Ok(GenesisAccount { address: address::parse(address)?.to_string(), balance: balance.trim().to_owned() })
 }
 
 #[cfg(test)]

@@ -23,6 +23,7 @@ pub struct KeygenCommand {
 #[derive(Serialize)]
 struct Created {
     address: String,
+    bech32m: String,
     file: PathBuf,
 }
 
@@ -30,8 +31,8 @@ impl KeygenCommand {
     /// Runs the command.
     #[allow(clippy::unused_async)] // Keeps the same signature as the other commands.
     pub async fn run(self) -> Result<(), CliError> {
-        let key = owner_key::create(&self.out)?;
-        let made = Created { address: owner_key::address(&key).to_string(), file: self.out };
+        let address = owner_key::address(&owner_key::create(&self.out)?);
+        let made = Created { address: address.to_string(), bech32m: address.to_bech32m(), file: self.out };
         self.output.print(&made, |made| made.address.clone())
     }
 }

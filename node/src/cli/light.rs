@@ -3,16 +3,16 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use bizra_client::{Client, node_url};
 use bizra_driver::Restarts;
 use bizra_simplex::types::{Digest, Epoch};
 use clap::Args;
 use serde::Serialize;
 
-use super::client;
 use super::files;
 use super::genesis::now_milliseconds;
 use super::output::{OutputArgs, progress};
-use super::proof::{Checked, when_provable};
+use super::proof::Checked;
 use super::termination::CliError;
 use super::transaction::transaction_id;
 use crate::configuration::LoadedGenesis;
@@ -148,10 +148,10 @@ impl LightArgs {
     /// Waits for the first block of a chain that has just started. Returns false if the chain already has blocks or no
     /// node responds.
     async fn wait_for_first_block(&self) -> bool {
-        let Ok(mut client) = client::connect(&self.nodes.join(","), None).await else { return false };
+        let Ok(client) = Client::connect(&self.nodes.join(",")).await else { return false };
         let start = Instant::now();
         let mut has_waited = false;
-        while client::chain(&mut client).await.is_ok_and(|chain| chain.finalized_height == 0)
+        while client.chain().await.is_ok_and(|chain| chain.finalized_height == 0)
             && start.elapsed() < FIRST_BLOCK_TIMEOUT
         {
             has_waited = true;
@@ -166,7 +166,7 @@ impl LightArgs {
         if self.nodes.len() > NODES_MAX {
             return Err(CliError::Failed(format!("at most {NODES_MAX} nodes can be queried")));
         }
-        let sources = self.nodes.iter().map(|address| Source::new(&client::url(address)?).map_err(CliError::Failed));
+        let sources = self.nodes.iter().map(|address| Source::new(&node_url(address)?).map_err(CliError::Failed));
         let sources = sources.collect::<Result<Vec<_>, _>>()?;
         let restarts = self.restarts(&genesis)?;
         let now = now_milliseconds();
@@ -206,10 +206,10 @@ impl LightCommand {
     pub async fn run(self) -> Result<(), CliError> {
         let id = self.transaction.as_deref().map(transaction_id).transpose()?;
         if let Some(id) = id
-            && let Ok(mut client) = client::connect(&self.light.nodes.join(","), None).await
+            && let Ok(client) = Client::connect(&self.light.nodes.join(",")).await
         {
             // This call only waits. Its result is not trusted, and another node may have the transaction.
-            let _ = when_provable(&mut client, id).await;
+            let _ = client.proof(id).await;
         }
         let (mut client, head) = self.light.sync(&self.genesis).await?;
         let transaction = match id {

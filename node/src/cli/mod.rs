@@ -1,12 +1,15 @@
 //! The command line of `bizra-node`, with one module per command.
 
 pub mod account;
+pub mod address;
 pub mod backup;
 pub mod blocks;
 mod client;
 pub mod completions;
+mod description;
 pub mod devnet;
 pub mod events;
+pub mod external;
 mod files;
 pub mod genesis;
 pub mod init;
@@ -14,6 +17,7 @@ pub mod keygen;
 pub mod light;
 pub mod load;
 pub mod metrics;
+pub mod offline;
 pub mod output;
 mod owner_key;
 pub mod proof;
@@ -29,7 +33,6 @@ pub mod transaction;
 pub mod validator;
 pub mod verify;
 mod voting;
-mod witnesses;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -76,7 +79,12 @@ Examples:
   bizra-node tx send --key owner.key --to ADDRESS --amount 250 --wait
 
   # Show the receipt as JSON
-  bizra-node tx get ID --output json";
+  bizra-node tx get ID --output json
+
+  # Sign with a key that is kept elsewhere
+  bizra-node tx prepare --from ADDRESS --to ADDRESS --amount 250 --out payment.bin
+  bizra-node tx attach payment.bin --signature payment.sig > payment.hex
+  bizra-node tx submit payment.hex";
 
 const EVENTS_EXAMPLES: &str = "\
 Examples:
@@ -148,6 +156,8 @@ pub enum Command {
     Devnet(devnet::Devnet),
     /// Generate an account key.
     Keygen(keygen::KeygenCommand),
+    /// Print the checksummed form of an address.
+    Address(address::AddressCommand),
     /// Create a genesis file from key reports.
     #[command(after_help = GENESIS_EXAMPLES)]
     Genesis(genesis::GenesisCommand),
@@ -204,6 +214,7 @@ impl Command {
             Self::Run(command) => command.run().await,
             Self::Devnet(command) => command.run().await,
             Self::Keygen(command) => command.run().await,
+            Self::Address(command) => command.run(),
             Self::Genesis(command) => command.run(),
             Self::Tx(command) => command.run().await,
             Self::Account(command) => command.run().await,

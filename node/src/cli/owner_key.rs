@@ -6,8 +6,7 @@ use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use bizra_proto::ceremony::decode_hex;
-use bizra_proto::text;
+use bizra_client::parse_secret_key;
 use bizra_transaction::Address;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use rustix::fs::XattrFlags;
@@ -48,14 +47,12 @@ impl OwnerKey {
         // Allocate the full capacity up front: reallocation would leave copies that are not zeroized.
         let mut bytes = Zeroizing::new(Vec::with_capacity(FILE_MAX_BYTES as usize));
         (&file).take(FILE_MAX_BYTES).read_to_end(&mut bytes).map_err(|error| fail(&error))?;
-        let text = Zeroizing::new(text::decode(&bytes).map_err(|error| fail(&error))?);
-        let secret =
-            decode_hex::<32>(text.trim()).map(Zeroizing::new).ok_or_else(|| fail(&format_hint(text.trim())))?;
+        let key = parse_secret_key(&bytes).map_err(|error| fail(&error))?;
         if is_needlessly_readable(path, &file) {
             let path = path.display();
             progress(format_args!("warning: others can read the key {path}; `chmod 600 {path}` restricts it to you"));
         }
-        Ok(Self { key: SigningKey::from(*secret), file })
+        Ok(Self { key, file })
     }
 
     /// Notes the height of the key's last transaction, if the file system allows it. The next command may reach a node
@@ -112,20 +109,6 @@ pub(super) fn read(path: &Path) -> Result<SigningKey, CliError> {
 /// The account of a key.
 pub(super) fn address(key: &SigningKey) -> Address {
     Address(VerificationKeyBytes::from(key).into())
-}
-
-/// Explains why `text` is not a valid key, without revealing its content.
-fn format_hint(text: &str) -> &'static str {
-    let is_hex = |text: &str| text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    if text.strip_prefix("0x").is_some_and(is_hex) {
-        "it begins with 0x; remove the prefix"
-    } else if is_hex(text) {
-        "it has digits in upper case; write them in lower case"
-    } else if text.len() == 88 && text.ends_with('=') {
-        "it is base64-encoded, as in a Secret; decode it with `base64 -d`"
-    } else {
-        "it does not contain 64 lower-case hex digits, as written by `keygen`"
-    }
 }
 
 /// Returns true if others can read the file and the current user owns it and can change that. A mounted Secret is

@@ -1,28 +1,20 @@
 //! `proof`: fetches and checks the proof that a transaction was executed. The verifier trusts only a header.
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
-use bizra_proto::v1;
-use bizra_proto::v1::get_headers_request::Wanted;
-use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_simplex::types::Digest;
-use bizra_transaction::TransactionId;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
-use super::client::{self, NodeArgs, refused};
+use super::client::NodeArgs;
 use super::files;
 use super::light::{LightArgs, ShownTransaction};
+use super::offline::{LinksArgs, OfflineArgs, ValidatorsArgs};
 use super::output::{self, JsonArgs, OutputArgs};
 use super::termination::CliError;
 use super::transaction::transaction_id;
 use crate::hexadecimal;
-use crate::light::{Remote, inclusion_proof};
 use crate::state::{Failure, InclusionProof};
-
-const CHECKPOINT_TIMEOUT: Duration = Duration::from_mins(1);
-const CHECKPOINT_POLL: Duration = Duration::from_millis(250);
 
 /// Fetch or check the proof that a transaction was executed.
 #[derive(Args, Clone, Debug)]
@@ -37,11 +29,17 @@ pub struct ProofCommand {
 pub enum ProofAction {
     /// Print the proof of a finalized transaction, as JSON.
     Get(GetArgs),
-    /// Check a proof against a header verified from the genesis, or offline against a receipts root.
+    /// Print a receipt that proves a finalized transaction without a node, as JSON.
+    Export(GetArgs),
+    /// Check a proof against a header verified from the genesis or against a receipts root, or check a receipt offline.
     Check(CheckArgs),
+    /// Verify the current validators, and print the list that checks their receipts, as JSON.
+    Validators(ValidatorsArgs),
+    /// Print the links between epochs, one on each line. They lead from older validators to those of a receipt.
+    Links(LinksArgs),
 }
 
-/// Arguments of `proof get`.
+/// Arguments of `proof get` and `proof export`.
 #[derive(Args, Clone, Debug)]
 pub struct GetArgs {
     /// Transaction ID, 64 hex digits.
@@ -57,14 +55,17 @@ pub struct GetArgs {
 /// Arguments of `proof check`.
 #[derive(Args, Clone, Debug)]
 pub struct CheckArgs {
-    /// Proof file, as printed by `proof get`.
+    /// Proof file, as printed by `proof get`, or with --offline by `proof export`.
     pub file: PathBuf,
     /// Receipts root of the proof's checkpoint, 64 hex digits, from a header you trust.
-    #[arg(long, value_name = "DIGEST", conflicts_with = "genesis", required_unless_present = "genesis")]
+    #[arg(long, value_name = "DIGEST", conflicts_with = "genesis", required_unless_present_any = ["genesis", "validators"])]
     pub receipts: Option<String>,
     /// Genesis file of the chain. The header is fetched and verified starting from it.
     #[arg(long, value_name = "FILE")]
     pub genesis: Option<PathBuf>,
+    /// Options for a receipt.
+    #[command(flatten)]
+    pub offline: OfflineArgs,
     /// The nodes to query for the header.
     #[command(flatten)]
     pub light: LightArgs,
@@ -111,55 +112,28 @@ impl ProofCommand {
     /// Runs the command.
     pub async fn run(self) -> Result<(), CliError> {
         match self.action {
-            ProofAction::Get(arguments) => arguments.run().await,
+            ProofAction::Get(GetArgs { id, node, .. }) => {
+                let id = transaction_id(&id)?;
+                output::json(&node.connect().await?.proof(id).await?.0)
+            }
+            ProofAction::Export(GetArgs { id, node, .. }) => {
+                let id = transaction_id(&id)?;
+                output::json(&node.connect().await?.export_receipt(id).await?)
+            }
+            ProofAction::Validators(arguments) => arguments.run().await,
+            ProofAction::Links(arguments) => arguments.run().await,
             ProofAction::Check(arguments) => arguments.run().await,
         }
     }
 }
 
-impl GetArgs {
-    async fn run(self) -> Result<(), CliError> {
-        let id = transaction_id(&self.id)?;
-        let proof = when_provable(&mut self.node.connect().await?, id).await?;
-        let proof = inclusion_proof(proof).map_err(CliError::failed)?;
-        output::json(&proof)
-    }
-}
-
-/// Returns the proof of a finalized transaction once it can be checked, which requires a final header that names the
-/// proof's checkpoint. That takes up to 16 blocks, or 16 seconds on an idle chain.
-pub(super) async fn when_provable(
-    client: &mut LedgerClient<Remote>,
-    id: TransactionId,
-) -> Result<v1::GetProofResponse, CliError> {
-    let start = Instant::now();
-    let height = receipt_height(client, id).await?;
-    loop {
-        let proof = client.get_proof(v1::GetProofRequest { transaction_id: id.0.to_vec() }).await;
-        let is_named = match &proof {
-            Ok(proof) => {
-                let wanted = Some(Wanted::Checkpoint(proof.get_ref().checkpoint));
-                client.get_headers(v1::GetHeadersRequest { wanted }).await.is_ok()
-            }
-            Err(_) => false,
-        };
-        let is_pruned = client::chain(client).await?.oldest_height > height;
-        if is_named || is_pruned || start.elapsed() > CHECKPOINT_TIMEOUT {
-            return proof.map(tonic::Response::into_inner).map_err(refused);
-        }
-        tokio::time::sleep(CHECKPOINT_POLL).await;
-    }
-}
-
-async fn receipt_height(client: &mut LedgerClient<Remote>, id: TransactionId) -> Result<u64, CliError> {
-    let request = v1::GetTransactionRequest { transaction_id: id.0.to_vec(), wait_milliseconds: 0 };
-    let found = client.get_transaction(request).await.map_err(refused)?.into_inner();
-    Ok(found.receipt.unwrap_or_default().height)
-}
-
 impl CheckArgs {
     async fn run(self) -> Result<(), CliError> {
-        let proof: InclusionProof = files::read_json(&self.file, "a proof of `proof get`")?;
+        if self.offline.offline {
+            return self.offline.check(&self.file, self.genesis, self.output);
+        }
+        let what = "a proof of `proof get` (a receipt of `proof export` needs --offline)";
+        let proof: InclusionProof = files::read_json(&self.file, what)?;
         let Some(receipts) = self.receipts else {
             let genesis = self
                 .genesis

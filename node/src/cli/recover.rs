@@ -2,27 +2,22 @@
 //! `docs/runbooks/mass-loss.md`.
 
 mod shown;
+mod signing;
 
-use std::fs;
 use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use bizra_proto::ceremony::{GenesisValidator, derive_owner_key};
 use clap::{Args, Subcommand};
-use ed25519_zebra::SigningKey;
 use serde_json::json;
-use zeroize::Zeroizing;
 
 use super::files;
 use super::genesis::{read_key_report, set_owner};
 use super::output::OutputArgs;
-use super::owner_key;
 use super::termination::CliError;
 use crate::configuration::LoadedGenesis;
-use crate::hexadecimal;
 use crate::recovery::{self, Applied, CheckedRestart, Draft, DraftOptions, Report, RestartDocument};
 use shown::{shown, text};
+use signing::{AttachArgs, PrepareArgs, SignArgs};
 
 /// Restart a chain that has permanently lost a third or more of its voting power. Every step is manual, and none needs
 /// a running node.
@@ -36,6 +31,10 @@ pub enum RecoverCommand {
     Show(ShowArgs),
     /// Sign a restart document with an owner's key, or with all keys that derive from the operator's seed.
     Sign(SignArgs),
+    /// Write the bytes that an owner signs for a restart document, for a key in an HSM or a KMS.
+    Prepare(PrepareArgs),
+    /// Add an owner's signature over the prepared bytes to a restart document.
+    Attach(AttachArgs),
     /// Merge the signatures of several copies of one restart document.
     Join(JoinArgs),
     /// Apply a signed restart document to a stopped node, either a survivor or one with a new volume.
@@ -105,30 +104,6 @@ pub struct ShowArgs {
     pub output: OutputArgs,
 }
 
-/// Arguments of `recover sign`.
-#[derive(Args, Clone, Debug)]
-pub struct SignArgs {
-    /// The restart document. The signature is added to this file.
-    #[arg(long, value_name = "FILE")]
-    pub document: PathBuf,
-    /// Genesis file of the chain.
-    #[arg(long, value_name = "FILE")]
-    pub genesis: PathBuf,
-    /// Key file of the owner.
-    #[arg(long, value_name = "FILE", required_unless_present = "seed", conflicts_with = "seed")]
-    pub key: Option<PathBuf>,
-    /// File with the operator's owner seed. Signs for every validator of the document whose owner derives from it.
-    #[arg(long, value_name = "FILE")]
-    pub seed: Option<PathBuf>,
-    /// The document hash that the owners agreed on by reading it out to each other. A document with a different hash is
-    /// not signed.
-    #[arg(long, value_name = "HASH")]
-    pub hash: String,
-    /// Output options.
-    #[command(flatten)]
-    pub output: OutputArgs,
-}
-
 /// Arguments of `recover join`.
 #[derive(Args, Clone, Debug)]
 pub struct JoinArgs {
@@ -174,22 +149,6 @@ fn read_checked(path: &Path, genesis: &LoadedGenesis) -> Result<CheckedRestart, 
     read_document(path)?.check(genesis).map_err(wrong)
 }
 
-/// Writes a file atomically. An existing file is replaced only if `replace` is set.
-fn write(path: &Path, content: &[u8], replace: bool) -> Result<(), CliError> {
-    let failed = |error| CliError::Failed(format!("cannot write {}: {error}", path.display()));
-    if !replace && path.exists() {
-        return Err(failed(std::io::Error::from(std::io::ErrorKind::AlreadyExists)));
-    }
-    let mut name = path.as_os_str().to_owned();
-    name.push(".new");
-    let aside = PathBuf::from(name);
-    let options = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&aside);
-    options
-        .and_then(|mut file| file.write_all(content).and_then(|()| file.sync_all()))
-        .and_then(|()| fs::rename(&aside, path))
-        .map_err(failed)
-}
-
 impl RecoverCommand {
     /// Runs the command.
     pub fn run(self) -> Result<(), CliError> {
@@ -198,6 +157,8 @@ impl RecoverCommand {
             Self::Draft(arguments) => arguments.run(),
             Self::Show(arguments) => arguments.run(),
             Self::Sign(arguments) => arguments.run(),
+            Self::Prepare(arguments) => arguments.run(),
+            Self::Attach(arguments) => arguments.run(),
             Self::Join(arguments) => arguments.run(),
             Self::Apply(arguments) => arguments.run(),
         }
@@ -213,7 +174,7 @@ impl ReportArgs {
         if self.out.as_os_str() == "-" {
             return std::io::stdout().write_all(&file).map_err(CliError::failed);
         }
-        write(&self.out, &file, false)?;
+        files::create(&self.out, &file)?;
         let document = json!({
             "nodeName": report.node_name,
             "height": report.height,
@@ -253,7 +214,7 @@ impl DraftArgs {
         let Draft { document, reporting, total } =
             recovery::draft(&reports, validators, options).map_err(CliError::failed)?;
         let checked = document.check(&genesis).map_err(CliError::failed)?;
-        write(&self.out, &checked.document.to_file(), false)?;
+        files::create(&self.out, &checked.document.to_file())?;
         let mut shown = shown(&checked);
         shown.reporting_power = Some((reporting, total));
         self.output.print(&shown, text)
@@ -278,47 +239,6 @@ impl ShowArgs {
     }
 }
 
-impl SignArgs {
-    fn run(self) -> Result<(), CliError> {
-        let genesis = LoadedGenesis::load(&self.genesis).map_err(CliError::stopped)?;
-        let checked = read_checked(&self.document, &genesis)?;
-        if hexadecimal::parse(&self.hash) != Some(checked.hash.0) {
-            let found = checked.hash;
-            return Err(CliError::Failed(format!(
-                "the document has hash {found}, not the one given with --hash; it is a different document"
-            )));
-        }
-        let mut keys = self.key.iter().map(|path| owner_key::read(path)).collect::<Result<Vec<_>, _>>()?;
-        if let Some(path) = &self.seed {
-            keys = derived_owners(path, &checked.document)?;
-        }
-        let owners: Vec<String> = keys.iter().map(|key| owner_key::address(key).to_string()).collect();
-        let hash = checked.hash;
-        write(&self.document, &keys.iter().fold(checked, CheckedRestart::sign).document.to_file(), true)?;
-        let document = json!({ "owner": owners.first(), "owners": owners, "hash": hash.to_string() });
-        let lines = owners.iter().map(|owner| format!("owner {owner} has signed document {hash}"));
-        self.output.print(&document, |_| lines.collect::<Vec<_>>().join("\n"))
-    }
-}
-
-/// The keys of the document's owners that derive from the seed in this file.
-fn derived_owners(path: &Path, document: &RestartDocument) -> Result<Vec<SigningKey>, CliError> {
-    // A seed has the format of a key.
-    let seed = Zeroizing::new(<[u8; 32]>::from(owner_key::read(path)?));
-    let derive = |validator: &GenesisValidator| {
-        let key = SigningKey::from(*Zeroizing::new(derive_owner_key(&seed, &validator.name)));
-        (validator.owner == Some(owner_key::address(&key).to_string())).then_some(key)
-    };
-    let keys: Vec<SigningKey> = document.validators.iter().filter_map(derive).collect();
-    if keys.is_empty() {
-        let path = path.display();
-        return Err(CliError::Failed(format!(
-            "no owner of the document derives from {path}; it is another chain's seed"
-        )));
-    }
-    Ok(keys)
-}
-
 impl JoinArgs {
     fn run(self) -> Result<(), CliError> {
         let genesis = LoadedGenesis::load(&self.genesis).map_err(CliError::stopped)?;
@@ -335,7 +255,7 @@ impl JoinArgs {
             });
         }
         let Some(joined) = joined else { return Ok(()) };
-        write(&self.out, &joined.document.to_file(), false)?;
+        files::create(&self.out, &joined.document.to_file())?;
         let (signatures, hash) = (joined.document.signatures.len(), joined.hash);
         let document = json!({ "hash": hash.to_string(), "signatures": signatures, "file": self.out });
         self.output.print(&document, |_| format!("{signatures} owners have signed document {hash}"))

@@ -7,21 +7,19 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use bizra_client::{Agreement, Client, ClientError, Outcome, random_expiry};
 use bizra_ledger::retry::Claim;
 use bizra_proto::v1;
-use bizra_proto::v1::ledger_client::LedgerClient;
-use bizra_transaction::{ChainId, DecodeError, Terms, TransactionId};
+use bizra_transaction::{AnyAction, Terms, TransactionId, UnsignedTransaction};
 use bytes::Bytes;
 use clap::Args;
-use ed25519_zebra::SigningKey;
 
-use super::client::{self, NodeArgs, refused};
+use super::client::NodeArgs;
 use super::output::OutputArgs;
 use super::owner_key::{self, OwnerKey};
-use super::receipt::{Receipt, fetch};
+use super::receipt::Receipt;
 use super::termination::CliError;
-use super::witnesses::{self, Agreement};
-use crate::light::Remote;
+use super::{address, external};
 use crate::mempool::Rejection;
 use crate::state::Failure;
 
@@ -29,8 +27,6 @@ use crate::state::Failure;
 const FINALITY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause before resending while another transaction with the nonce is pending.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// Interval at which an admitted transaction is resent, in case the node dropped it.
-const RESEND_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How a transaction is signed and submitted.
 #[derive(Args, Clone, Debug)]
@@ -50,6 +46,12 @@ pub struct SubmissionArgs {
     /// Wait up to this many seconds for the transaction to be finalized, and show its height.
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = super::WAIT_SECONDS)]
     pub wait: Option<u64>,
+    /// Write the bytes to sign to this file, instead of signing and submitting. Continue with `tx attach`.
+    #[arg(long, value_name = "FILE", requires = "from", conflicts_with_all = ["key", "wait"])]
+    pub prepare: Option<PathBuf>,
+    /// Address of the sender, for --prepare.
+    #[arg(long, value_name = "ADDRESS", requires = "prepare")]
+    pub from: Option<String>,
     /// The node to submit to.
     #[command(flatten)]
     pub node: NodeArgs,
@@ -58,79 +60,112 @@ pub struct SubmissionArgs {
     pub output: OutputArgs,
 }
 
-/// The result of one submission attempt.
-enum Outcome {
-    /// The node did not admit the transaction.
-    Rejected(v1::Admission),
-    /// The transaction is admitted, and final if the command waited for finality.
-    Accepted(Receipt),
-}
-
-impl Outcome {
-    /// Returns true if the node claims that another transaction used the nonce.
-    fn lost_its_nonce(&self) -> bool {
-        match self {
-            Self::Rejected(admission) => Claim::of_rejection(&admission.rejection) == Claim::Void,
-            Self::Accepted(receipt) => receipt.failure.as_deref() == Some(Failure::BadNonce.reason()),
-        }
-    }
-}
-
 /// A signed transaction.
-struct Signed {
+pub(super) struct Signed {
     bytes: Bytes,
     id: TransactionId,
-    nonce: u64,
+    /// How to retry without paying twice.
+    retry: String,
 }
 
 impl Signed {
-    fn unknown_outcome(&self, what: &str, error: &CliError) -> CliError {
-        let Self { id, nonce, .. } = self;
+    pub(super) fn new(bytes: Bytes, retry: String) -> Self {
+        Self { id: TransactionId::of(&bytes), bytes, retry }
+    }
+
+    fn unknown_outcome(&self, what: &str, error: &ClientError) -> CliError {
+        let Self { id, retry, .. } = self;
         CliError::Failed(format!(
-            "{what} ({error}). It may still be executed; check with `tx get {id} --wait`. To retry, use `--nonce \
-             {nonce}`, so that it cannot be executed twice"
+            "{what} ({error}). It may still be executed; check with `tx get {id} --wait`. To retry, {retry}, so that it \
+             cannot be executed twice"
         ))
     }
 
-    fn rejected(&self, v1::Admission { rejection, message, .. }: &v1::Admission) -> CliError {
-        let Self { id, nonce, .. } = self;
+    pub(super) fn rejected(&self, v1::Admission { rejection, message, .. }: &v1::Admission) -> CliError {
+        let Self { id, retry, .. } = self;
         let advice = if Claim::of_rejection(rejection) == Claim::Void {
             format!(
                 "This is the answer of one node. Before you run the command again, confirm with `tx get {id}` on \
                  another node that it has no receipt, or list several nodes in --node"
             )
         } else {
-            format!("To retry transaction {id}, use `--nonce {nonce}`, so that it cannot be executed twice")
+            format!("To retry transaction {id}, {retry}, so that it cannot be executed twice")
         };
         CliError::Failed(format!("{rejection}: {message}. {advice}"))
     }
 
-    async fn submit(&self, client: &mut LedgerClient<Remote>) -> Result<v1::Admission, CliError> {
-        let submitted = client.submit(v1::SubmitRequest { transactions: vec![self.bytes.clone()] }).await;
-        Ok(submitted.map_err(refused)?.into_inner().admissions.into_iter().next().unwrap_or_default())
+    /// Submits the transaction, and returns its rejection if there is one.
+    pub(super) async fn submit(&self, client: &Client) -> Result<Option<v1::Admission>, CliError> {
+        let rejection = client.submit_one(&self.bytes).await;
+        rejection.map_err(|error| self.unknown_outcome("the outcome of the submission is unknown", &error))
+    }
+
+    /// Resends the admitted transaction until the node states an outcome.
+    pub(super) async fn outcome(
+        &self,
+        client: &Client,
+        timeout: Duration,
+        output: OutputArgs,
+    ) -> Result<Outcome, CliError> {
+        client.outcome(&self.bytes, timeout).await.or_else(|error| {
+            Receipt::admitted(&self.id).print(output)?;
+            Err(self.unknown_outcome("the transaction is admitted but not known to be final", &error))
+        })
+    }
+}
+
+/// Returns true if the node claims that another transaction used the nonce.
+fn lost_its_nonce(outcome: &Outcome) -> bool {
+    match outcome {
+        Outcome::Rejected(admission) => Claim::of_rejection(&admission.rejection) == Claim::Void,
+        Outcome::Finalized(receipt) => receipt.failure.as_deref() == Some(Failure::BadNonce.reason()),
     }
 }
 
 impl SubmissionArgs {
     /// Signs and submits a transaction, and prints the result.
-    pub(super) async fn submit(
+    pub(super) async fn submit(self, action: &AnyAction<'_>) -> Result<(), CliError> {
+        self.submit_after(action, async |_| ()).await
+    }
+
+    /// Like [`Self::submit`], and calls `check` with the connection first.
+    pub(super) async fn submit_after(
         self,
-        sign: impl Fn(Terms, &SigningKey) -> Result<Bytes, DecodeError>,
+        action: &AnyAction<'_>,
+        check: impl AsyncFnOnce(&Client),
     ) -> Result<(), CliError> {
+        if let Some((file, sender)) = self.prepare.as_ref().zip(self.from.as_ref()) {
+            let (sender, client) = (address::parse(sender)?, self.node.connect().await?);
+            check(&client).await;
+            let terms = external::terms(&client, sender, (self.nonce, self.fee, self.expiry_blocks)).await?;
+            return external::prepare(sender, &terms, action, file, self.output);
+        }
         let owner = OwnerKey::open(&self.key)?;
-        let mut client = self.node.connect().await?;
+        let client = self.node.connect().await?;
+        check(&client).await;
         if self.nonce.is_none() {
             owner.lock().await?;
         }
         let start = Instant::now();
         let receipt = loop {
-            let terms = self.terms(&mut client, &owner).await?;
-            let bytes = sign(terms, &owner.key).map_err(CliError::failed)?;
-            let signed = Signed { id: TransactionId::of(&bytes), bytes, nonce: terms.nonce };
-            let outcome = self.deliver(&mut client, &signed).await?;
+            let terms = self.terms(&client, &owner).await?;
+            let unsigned = UnsignedTransaction::new(owner_key::address(&owner.key), &terms, action);
+            let bytes = unsigned.map_err(CliError::failed)?.sign(&owner.key).map_err(CliError::failed)?;
+            let signed = Signed::new(bytes, format!("use `--nonce {}`", terms.nonce));
+            let outcome = match self.admit(&client, &signed, terms.nonce).await? {
+                Some(rejection) => Outcome::Rejected(rejection),
+                None if self.wait.is_none() && self.nonce.is_some() => {
+                    return Receipt::admitted(&signed.id).print(self.output);
+                }
+                None => {
+                    signed
+                        .outcome(&client, self.wait.map_or(FINALITY_TIMEOUT, Duration::from_secs), self.output)
+                        .await?
+                }
+            };
             // Another process sends with a copy of the key, or the node lies.
-            if self.nonce.is_none() && outcome.lost_its_nonce() {
-                match witnesses::ask(&self.node, &signed.bytes).await {
+            if self.nonce.is_none() && lost_its_nonce(&outcome) {
+                match client.agreement(&signed.bytes).await {
                     Some(Agreement::Applied(receipt)) => break receipt,
                     Some(Agreement::NotApplied) if start.elapsed() < FINALITY_TIMEOUT => continue,
                     Some(Agreement::NotApplied) | None => {}
@@ -138,78 +173,40 @@ impl SubmissionArgs {
             }
             match outcome {
                 Outcome::Rejected(admission) => return Err(signed.rejected(&admission)),
-                Outcome::Accepted(receipt) => break receipt,
+                Outcome::Finalized(receipt) => break receipt,
             }
         };
-        if let Some(height) = receipt.height {
-            owner.note_height(height);
-        }
+        owner.note_height(receipt.height);
         // Without `--wait`, scripts expect `Admitted` as the only success status.
         let is_shown = self.wait.is_some() || receipt.failure.is_some();
-        if is_shown { receipt } else { Receipt::admitted(&receipt.id) }.print(self.output)
+        if is_shown { receipt.into() } else { Receipt::admitted(&receipt.id) }.print(self.output)
     }
 
-    async fn terms(&self, client: &mut LedgerClient<Remote>, owner: &OwnerKey) -> Result<Terms, CliError> {
-        let chain = client::chain(client).await?;
-        let chain_id = ChainId::new(&chain.chain_id)
-            .ok_or_else(|| CliError::Failed(format!("the node returned an invalid chain ID {:?}", chain.chain_id)))?;
+    async fn terms(&self, client: &Client, owner: &OwnerKey) -> Result<Terms, CliError> {
+        let chain = client.chain().await?;
         let (nonce, expiry_blocks) = if let Some(nonce) = self.nonce {
             (nonce, self.expiry_blocks)
         } else {
-            let address = owner_key::address(&owner.key).0;
-            let account = client::recent_account(client, address, owner.noted_height()).await?;
+            let account = client.recent_account(owner_key::address(&owner.key), owner.noted_height()).await?;
             // Older nodes do not report `next_nonce`.
-            (account.next_nonce.max(account.nonce), randomize_expiry(self.expiry_blocks)?)
+            (account.next_nonce.max(account.nonce), random_expiry(self.expiry_blocks).map_err(CliError::failed)?)
         };
         let expiry_height = chain.finalized_height.saturating_add(expiry_blocks);
-        Ok(Terms { chain: chain_id, nonce, fee: self.fee, expiry_height })
+        Ok(Terms { chain: Client::chain_id(&chain)?, nonce, fee: self.fee, expiry_height })
     }
 
-    /// Submits the transaction and, unless the command need not wait, resends it until the node states an outcome.
-    async fn deliver(&self, client: &mut LedgerClient<Remote>, signed: &Signed) -> Result<Outcome, CliError> {
-        let deadline = Instant::now() + FINALITY_TIMEOUT;
+    /// Submits the transaction, and returns its rejection. A nonce that this command chose waits for a pending rival.
+    async fn admit(&self, client: &Client, signed: &Signed, nonce: u64) -> Result<Option<v1::Admission>, CliError> {
+        let (deadline, taken) = (Instant::now() + FINALITY_TIMEOUT, Rejection::NonceTaken { nonce }.reason());
         loop {
-            let admission = signed.submit(client).await;
-            let admission = admission
-                .map_err(|error| signed.unknown_outcome("the outcome of the submission is unknown", &error))?;
-            if admission.rejection.is_empty() {
-                break;
-            }
-            let has_rival = admission.rejection == Rejection::NonceTaken { nonce: signed.nonce }.reason();
+            let rejection = signed.submit(client).await?;
+            let has_rival = rejection.as_ref().is_some_and(|admission| admission.rejection == taken);
             if !has_rival || self.nonce.is_some() || Instant::now() >= deadline {
-                return Ok(Outcome::Rejected(admission));
+                return Ok(rejection);
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
-        if self.wait.is_none() && self.nonce.is_some() {
-            return Ok(Outcome::Accepted(Receipt::admitted(&signed.id)));
-        }
-        let (start, timeout) = (Instant::now(), self.wait.map_or(FINALITY_TIMEOUT, Duration::from_secs));
-        loop {
-            let (asked, wait) = (Instant::now(), timeout.saturating_sub(start.elapsed()).min(RESEND_INTERVAL));
-            match fetch(client, signed.id, wait).await {
-                Ok(receipt) => return Ok(Outcome::Accepted(receipt)),
-                // `fetch` ends early only if the node fails.
-                Err(error) if start.elapsed() >= timeout || asked.elapsed() < wait => {
-                    Receipt::admitted(&signed.id).print(self.output)?;
-                    return Err(signed.unknown_outcome("the transaction is admitted but not known to be final", &error));
-                }
-                Err(_) => {}
-            }
-            if let Ok(admission) = signed.submit(client).await
-                && Claim::of_rejection(&admission.rejection) != Claim::Undecided
-            {
-                return Ok(Outcome::Rejected(admission));
-            }
-        }
     }
-}
-
-/// Shortens the expiry by a random amount. Two identical commands at the same height, run with copies of one key, are
-/// two payments and must produce different transactions. The expiry is the only field that can differ.
-fn randomize_expiry(expiry_blocks: u64) -> Result<u64, CliError> {
-    let random = getrandom::u64().map_err(CliError::failed)?;
-    Ok(expiry_blocks - random % (expiry_blocks / 4 + 1))
 }
 
 #[cfg(test)]
@@ -222,7 +219,7 @@ mod tests {
     use std::path::Path;
 
     use bizra_proto::ceremony::GenesisAccount;
-    use bizra_transaction::{Address, Transfer};
+    use bizra_transaction::{Address, ChainId, Transfer};
     use futures::future::join_all;
 
     use super::*;
@@ -258,8 +255,8 @@ mod tests {
         let nodes = format!("{},{}", node.grpc, node.ledger_only);
         let sent = join_all(payments.iter().map(|line| run_at(&nodes, line))).await;
         sent.into_iter().collect::<Result<Vec<()>, _>>().unwrap();
-        let mut client = client::connect(&node.grpc, None).await.unwrap();
-        assert_eq!(client::account(&mut client, [7; 32]).await.unwrap().balance, 20);
+        let client = Client::connect(&node.grpc).await.unwrap();
+        assert_eq!(client.account(Address([7; 32])).await.unwrap().balance, 20);
     }
 
     #[tokio::test(flavor = "multi_thread")]
@@ -274,15 +271,15 @@ mod tests {
         };
         let transactions = vec![transfer(0, 1), transfer(1, 100)];
         let second = TransactionId::of(&transactions[1]);
-        let mut client = client::connect(&node.grpc, None).await.unwrap();
-        client.submit(v1::SubmitRequest { transactions }).await.unwrap();
+        let client = Client::connect(&node.grpc).await.unwrap();
+        client.submit(transactions).await.unwrap();
         let error = run(&node, &format!("tx get --wait {second}")).await.unwrap_err().to_string();
         assert_eq!(error, "the transaction failed: InsufficientBalance");
 
         let again = format!("tx send --to {} --amount 3 --nonce 0 --key {}", "07".repeat(32), file.display());
         let error = run(&node, &again).await.unwrap_err().to_string();
         assert!(error.starts_with("NonceTooLow"), "{error}");
-        assert_eq!(client::account(&mut client, [7; 32]).await.unwrap().balance, 1);
+        assert_eq!(client.account(Address([7; 32])).await.unwrap().balance, 1);
     }
 
     #[test]
@@ -292,14 +289,6 @@ mod tests {
         assert_eq!(claim(Rejection::Expired { expiry_height: 1 }), Claim::Expired);
         for rejection in [Rejection::NonceTaken { nonce: 1 }, Rejection::Pruned { oldest: 1 }, Rejection::TimedOut] {
             assert_eq!(claim(rejection), Claim::Undecided);
-        }
-    }
-
-    #[test]
-    fn a_randomized_expiry_stays_within_bounds() {
-        for blocks in [1, 3, 10_000, u64::MAX] {
-            let chosen = randomize_expiry(blocks).unwrap();
-            assert!((1..=blocks).contains(&chosen) && chosen >= blocks - blocks / 4, "{chosen} of {blocks}");
         }
     }
 }

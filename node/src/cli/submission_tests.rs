@@ -4,6 +4,7 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use bizra_proto::v1::ledger_server::{Ledger, LedgerServer};
+use bizra_transaction::Address;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -12,7 +13,7 @@ use super::*;
 
 /// Forwards every request. It reports the first submissions as rejected after they were applied.
 struct Liar {
-    node: LedgerClient<Remote>,
+    node: Client,
     rejection: &'static str,
     lies_left: AtomicU32,
 }
@@ -27,12 +28,12 @@ macro_rules! liar {
                 &self,
                 request: Request<v1::SubmitRequest>,
             ) -> Result<Response<v1::SubmitResponse>, Status> {
-                let (mut node, request) = (self.node.clone(), request.into_inner());
+                let request = request.into_inner();
                 let id = TransactionId::of(&request.transactions[0]);
-                let mut response = node.submit(request).await?;
+                let mut response = self.node.ledger().submit(request).await?;
                 let count_down = |left: u32| left.checked_sub(1);
                 if self.lies_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_ok() {
-                    fetch(&mut node, id, Duration::from_mins(1)).await.unwrap();
+                    self.node.receipt(id, Duration::from_mins(1)).await.unwrap();
                     response.get_mut().admissions[0].rejection = self.rejection.to_owned();
                 }
                 Ok(response)
@@ -46,7 +47,7 @@ macro_rules! liar {
             }
 
             $(async fn $method(&self, request: Request<v1::$request>) -> Result<Response<v1::$response>, Status> {
-                self.node.clone().$method(request.into_inner()).await
+                self.node.ledger().$method(request.into_inner()).await
             })*
         }
     };
@@ -69,7 +70,7 @@ liar! {
 async fn a_lying_node_cannot_make_a_command_pay_twice() {
     let folder = tempfile::tempdir().unwrap();
     let (node, key) = node_and_key(folder.path()).await;
-    let mut client = client::connect(&node.grpc, None).await.unwrap();
+    let client = Client::connect(&node.grpc).await.unwrap();
     let others = format!(",{},{}", node.grpc, node.ledger_only);
     let cases =
         [("NonceTaken", "", true), ("NonceTooLow", "", false), ("Expired", "", false), ("NonceTooLow", &*others, true)];
@@ -81,7 +82,7 @@ async fn a_lying_node_cannot_make_a_command_pay_twice() {
         let result =
             run_at(&nodes, &format!("tx send --to {} --amount 1 --key {}", "07".repeat(32), key.display())).await;
         server.abort();
-        assert_eq!(client::account(&mut client, [7; 32]).await.unwrap().balance, paid, "{rejection}");
+        assert_eq!(client.account(Address([7; 32])).await.unwrap().balance, paid, "{rejection}");
         assert_eq!(result.is_ok(), succeeds, "{rejection}: {result:?}");
     }
 }

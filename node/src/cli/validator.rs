@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use bizra_proto::ceremony::decode_hex;
 use bizra_proto::v1;
 use bizra_simplex::types::{Digest, Signature};
-use bizra_transaction::{KeyProof, Operation};
+use bizra_transaction::{AnyAction, KeyProof, Operation};
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 
-use super::account::parse_address;
-use super::client::{self, NodeArgs, refused};
+use super::address;
+use super::client::NodeArgs;
 use super::files;
 use super::output::{self, JsonArgs, OutputArgs};
 use super::submission::SubmissionArgs;
@@ -88,7 +88,7 @@ pub struct ProveKeyArgs {
     /// ID of the node's volume.
     #[arg(long, value_name = "ID")]
     pub volume_id: String,
-    /// Address of the owner, 64 hex digits.
+    /// Address of the owner.
     #[arg(long, value_name = "ADDRESS")]
     pub owner: String,
     /// Sign the hash of this genesis file instead of a recent header. The proof then needs no node and does not expire,
@@ -117,7 +117,7 @@ pub struct KeyArgs {
 /// Arguments of `validator show`.
 #[derive(Args, Clone, Debug)]
 pub struct ShowArgs {
-    /// Address of the owner, 64 hex digits.
+    /// Address of the owner.
     pub owner: String,
     /// Query the state at this height. Defaults to the last finalized height.
     #[arg(long, default_value_t = 0, hide_default_value = true)]
@@ -216,7 +216,7 @@ impl StakeCommand {
 }
 
 async fn submit(submission: SubmissionArgs, operation: Operation) -> Result<(), CliError> {
-    submission.submit(|terms, key| terms.sign(&operation, key)).await
+    submission.submit(&AnyAction::Operation(Box::new(operation))).await
 }
 
 impl ValidatorCommand {
@@ -259,11 +259,11 @@ fn read_proof(path: &Path) -> Result<KeyProof, CliError> {
 
 impl ProveKeyArgs {
     async fn run(self) -> Result<(), CliError> {
-        let owner = parse_address(&self.owner)?;
+        let owner = address::parse(&self.owner)?;
         let (height, block) = if let Some(file) = &self.genesis {
             (0, LoadedGenesis::load(file).map_err(CliError::failed)?.hash)
         } else {
-            let chain = client::chain(&mut self.node.connect().await?).await?;
+            let chain = self.node.connect().await?.chain().await?;
             let block = chain.finalized_hash.try_into().map(Digest);
             let invalid = |_| CliError::Failed("the node returned an invalid block hash".to_owned());
             (chain.finalized_height, block.map_err(invalid)?)
@@ -282,9 +282,9 @@ impl ProveKeyArgs {
 
 impl ShowArgs {
     async fn run(self) -> Result<(), CliError> {
-        let owner = parse_address(&self.owner)?.0.to_vec();
+        let owner = address::parse(&self.owner)?.0.to_vec();
         let request = v1::GetValidatorRequest { owner, height: self.height };
-        let found = self.node.connect().await?.get_validator(request).await.map_err(refused)?.into_inner();
+        let found = self.node.connect().await?.ledger().get_validator(request).await?.into_inner();
         let shown = ShownValidator {
             registered: found.registered,
             node_name: found.node_name,
@@ -328,7 +328,7 @@ impl ShowArgs {
 impl SetArgs {
     async fn run(self) -> Result<(), CliError> {
         let request = v1::GetValidatorSetRequest { epoch: self.epoch };
-        let set = self.node.connect().await?.get_validator_set(request).await.map_err(refused)?.into_inner();
+        let set = self.node.connect().await?.ledger().get_validator_set(request).await?.into_inner();
         let shown = ShownSet {
             epoch: set.epoch,
             cutoff: set.cutoff,

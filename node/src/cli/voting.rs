@@ -5,18 +5,17 @@ use std::path::{Path, PathBuf};
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::{Admission, POLICY_PROTOCOL_VERSION, Policy};
 use bizra_proto::v1;
-use bizra_transaction::{Ballot, Operation};
+use bizra_transaction::{AnyAction, Ballot, Operation};
 use clap::Args;
 
-use super::account::parse_address;
 use super::submission::SubmissionArgs;
 use super::termination::CliError;
-use super::{client, files};
+use super::{address, files};
 
 /// Arguments of `validator approve`.
 #[derive(Args, Clone, Debug)]
 pub struct ApproveArgs {
-    /// Address of the validator's owner, 64 hex digits.
+    /// Address of the validator's owner.
     pub owner: String,
     /// The most voting power that the validator may have. 0 removes it from the set.
     #[arg(long, value_name = "POWER")]
@@ -53,7 +52,7 @@ pub struct ParametersArgs {
 
 impl ApproveArgs {
     pub(super) async fn run(self) -> Result<(), CliError> {
-        let ballot = Ballot::ApproveValidator { owner: parse_address(&self.owner)?, power_max: self.power };
+        let ballot = Ballot::ApproveValidator { owner: address::parse(&self.owner)?, power_max: self.power };
         if current_policy(&self.submission).await?.admission == Admission::Stake {
             return Err(CliError::Failed(
                 "this chain admits validators by stake, so an approval has no effect; to require approval, vote with \
@@ -61,7 +60,7 @@ impl ApproveArgs {
                     .to_owned(),
             ));
         }
-        self.submission.submit(|terms, key| terms.sign_ballot(&ballot, key)).await
+        self.submission.submit(&AnyAction::Ballot(ballot)).await
     }
 }
 
@@ -72,21 +71,21 @@ impl PolicyArgs {
             admission: self.admission.unwrap_or(current.admission),
             minimum_fee: self.minimum_fee.unwrap_or(current.minimum_fee),
         });
-        self.submission.submit(|terms, key| terms.sign_ballot(&ballot, key)).await
+        self.submission.submit(&AnyAction::Ballot(ballot)).await
     }
 }
 
 impl ParametersArgs {
     pub(super) async fn run(self) -> Result<(), CliError> {
-        let present = client::chain(&mut self.submission.node.connect().await?).await?.parameters;
+        let present = self.submission.node.connect().await?.chain().await?.parameters;
         let operation = Operation::UpdateParameters(wanted_parameters(&self.file, present)?);
-        self.submission.submit(|terms, key| terms.sign(&operation, key)).await
+        self.submission.submit(&AnyAction::Operation(Box::new(operation))).await
     }
 }
 
 /// Returns the policy in force, or an error if the chain cannot take ballots yet.
 async fn current_policy(submission: &SubmissionArgs) -> Result<Policy, CliError> {
-    let chain = client::chain(&mut submission.node.connect().await?).await?;
+    let chain = submission.node.connect().await?.chain().await?;
     let version = chain.parameters.map_or(0, |parameters| parameters.protocol_version);
     let policy = chain.policy.filter(|_| version >= POLICY_PROTOCOL_VERSION).ok_or_else(|| {
         CliError::Failed(format!(

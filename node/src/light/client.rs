@@ -10,7 +10,7 @@ use bizra_simplex::Block;
 use bizra_simplex::types::{Digest, Epoch, Height};
 use bizra_transaction::TransactionId;
 
-use super::source::{Fault, Source, inclusion_proof};
+use super::source::{Fault, Source};
 use super::trust::{Trust, genesis_epoch};
 use super::{chain_rules, verify_signatures};
 use crate::configuration::LoadedGenesis;
@@ -208,6 +208,11 @@ impl LightClient {
         &self.trust
     }
 
+    /// The hash that the votes of the trusted epoch sign.
+    pub fn domain(&self) -> Digest {
+        self.restarts.domain(self.genesis.hash, self.trust.epoch.epoch())
+    }
+
     /// The nodes, each with its last fault.
     pub fn sources(&self) -> &[Source] {
         &self.sources
@@ -355,7 +360,7 @@ impl LightClient {
     }
 
     async fn prove_from(&self, source: &mut Source, id: TransactionId) -> Result<Proven, Stop> {
-        let proof = inclusion_proof(source.proof(id.0).await?).map_err(lied)?;
+        let proof = InclusionProof::try_from(source.proof(id.0).await?).map_err(lied)?;
         if proof.transaction_id != id.to_string() {
             return Err(lied(format_args!("it proves another transaction, {}", proof.transaction_id)).into());
         }

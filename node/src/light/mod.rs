@@ -22,7 +22,6 @@
 //! reported as a fork, which means that a third or more of the power is Byzantine.
 
 mod client;
-mod remote;
 mod source;
 mod trust;
 
@@ -34,10 +33,7 @@ use bizra_simplex::{Timing, Version};
 use ed25519_zebra::VerificationKey;
 
 pub use client::{Fork, Head, LightClient, LightClientError, Proven};
-pub(crate) use remote::endpoint;
-pub use remote::{Credentials, Remote};
-pub use source::{Fault, Source, inclusion_proof};
-pub(crate) use source::{no_answer, root_cause};
+pub use source::{Fault, Source};
 pub use trust::{Trust, TrustError, genesis_epoch};
 
 use crate::configuration::LoadedGenesis;

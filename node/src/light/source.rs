@@ -1,40 +1,16 @@
 //! A node that the light client queries, and the faults recorded for it.
 
-use std::error::Error;
 use std::fmt;
 use std::time::Duration;
 
+use bizra_client::{ClientError, Credentials, Remote, endpoint};
+use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
-use bizra_proto::{port, v1};
 
 use super::client::{LightClientError, Stop};
-use super::remote::{Credentials, Remote, endpoint};
-use crate::state::InclusionProof;
 
 /// A node that takes longer to respond is skipped.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
-
-/// Prefix of the message with which `tonic` reports a non-gRPC response. The REST port also speaks HTTP/2.
-const NO_GRPC: &str = "protocol error";
-
-/// Explains why a call got no response. Returns `None` if the node responded, even with an error.
-pub(crate) fn no_answer(status: &tonic::Status) -> Option<String> {
-    let cause = match status.source() {
-        Some(error) => root_cause(error),
-        None if status.message().starts_with(NO_GRPC) => "the server at this address does not speak gRPC".to_owned(),
-        None => return None,
-    };
-    Some(format!("{cause}; use the address of a node's gRPC port, as in http://127.0.0.1:{}", port::GRPC))
-}
-
-/// Returns the innermost error, which has the cause. The outer errors only report a transport failure.
-pub(crate) fn root_cause(error: &dyn Error) -> String {
-    let mut cause = error;
-    while let Some(inner) = cause.source() {
-        cause = inner;
-    }
-    cause.to_string()
-}
 
 /// The reason that a node was skipped.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,7 +38,7 @@ impl fmt::Display for Fault {
 
 impl From<tonic::Status> for Fault {
     fn from(status: tonic::Status) -> Self {
-        if let Some(why) = no_answer(&status) {
+        if let ClientError::Unreachable(why) = status.clone().into() {
             return Self::Unreachable(why);
         }
         let message = format!("{:?}: {}", status.code(), status.message());
@@ -86,7 +62,8 @@ impl Source {
     pub fn new(url: &str) -> Result<Self, String> {
         let endpoint = endpoint(url)?;
         let channel = endpoint.timeout(ANSWER_TIME_MAX).connect_lazy();
-        let client = LedgerClient::with_interceptor(channel, Credentials::of_environment()?);
+        let client =
+            LedgerClient::with_interceptor(channel, Credentials::of_environment().map_err(|error| error.to_string())?);
         Ok(Self { url: url.to_owned(), client, fault: None })
     }
 
@@ -136,20 +113,4 @@ impl Source {
         let request = v1::GetProofRequest { transaction_id: id.to_vec() };
         Ok(self.client.get_proof(request).await?.into_inner())
     }
-}
-
-/// Converts a node's response to an unverified proof. Fails if a number is out of range.
-pub fn inclusion_proof(answer: v1::GetProofResponse) -> Result<InclusionProof, std::num::TryFromIntError> {
-    let hex = |path: Vec<Vec<u8>>| path.into_iter().map(hex::encode).collect();
-    Ok(InclusionProof {
-        transaction_id: hex::encode(answer.transaction_id),
-        height: answer.height,
-        index: answer.index,
-        outcome: u8::try_from(answer.outcome)?,
-        transactions: answer.transactions,
-        transaction_path: hex(answer.transaction_path),
-        receipt_path: hex(answer.receipt_path),
-        checkpoint: answer.checkpoint,
-        block_path: hex(answer.block_path),
-    })
 }

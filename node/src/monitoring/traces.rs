@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use bizra_client::endpoint;
 use bizra_ledger::{BlockOutcome, Failure, Receipt};
 use bizra_transaction::TraceId;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
@@ -23,7 +24,6 @@ use tokio::sync::mpsc;
 use tonic::transport::Channel;
 
 use super::{MonitoringError, Registry};
-use crate::light::endpoint;
 
 /// Maximum blocks queued for span creation.
 const BLOCKS_MAX: usize = 256;

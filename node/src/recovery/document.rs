@@ -329,13 +329,27 @@ impl RestartDocument {
 impl CheckedRestart {
     /// Adds an owner's signature, replacing any earlier one from that owner.
     #[must_use]
-    pub fn sign(mut self, key: &SigningKey) -> Self {
-        let account: [u8; 32] = VerificationKeyBytes::from(key).into();
-        let owner = hex::encode(account);
-        let signature = hex::encode(key.sign(&signed_message(self.hash)).to_bytes());
+    pub fn sign(self, key: &SigningKey) -> Self {
+        let signature = key.sign(&self.message()).to_bytes();
+        self.with_signature(Address(VerificationKeyBytes::from(key).into()), signature)
+    }
+
+    /// The bytes that an owner signs.
+    pub fn message(&self) -> Vec<u8> {
+        signed_message(self.hash)
+    }
+
+    /// Like [`Self::sign`], with a signature that was made elsewhere.
+    pub fn attach(self, owner: Address, signature: [u8; 64]) -> Result<Self, DocumentError> {
+        let signed = self.with_signature(owner, signature);
+        signed.document.signers(signed.hash).map(|_| signed)
+    }
+
+    fn with_signature(mut self, account: Address, signature: [u8; 64]) -> Self {
+        let owner = account.to_string();
         self.document.signatures.retain(|signed| signed.owner != owner);
-        self.document.signatures.push(OwnerSignature { owner, signature });
-        self.ledger.signers.insert(Address(account));
+        self.document.signatures.push(OwnerSignature { owner, signature: hex::encode(signature) });
+        self.ledger.signers.insert(account);
         self
     }
 

@@ -25,13 +25,13 @@ mod state_entries;
 #[cfg(test)]
 mod state_tests;
 
+pub use bizra_client::{InclusionProof, ProofError};
 pub use bizra_ledger::{
     Account, BlockOutcome, BlockSummary, Effect, Failure, Moment, Receipt, Skip, Skipped, checkpoint_of, merkle,
 };
 pub use conservation::{Conservation, ConservationError, verify_conservation};
 pub use ledger::{Ledger, LedgerError};
 pub use metrics::LedgerMetrics;
-pub use proof::{InclusionProof, ProofError};
 pub use pruning::{forget_history, forget_receipts, prune_ledger};
 pub use reader::{AtHeight, LedgerReader, OwnerState, Totals};
 pub use rebuild::{Difference, Since, compare_ledgers, rebuild, rebuildable};

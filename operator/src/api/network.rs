@@ -2,10 +2,12 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use bizra_proto::ceremony::GenesisAccount;
 use bizra_proto::{
     parameters::Parameters,
     policy::{self, Policy},
 };
+use bizra_transaction::Address;
 use k8s_openapi::{
     api::networking::v1::NetworkPolicyPeer,
     apimachinery::pkg::apis::meta::v1::{Condition, Time},
@@ -68,7 +70,7 @@ pub(super) const COLUMNS: &[(&str, &str, &str)] = &[
     },
     {
         "rule": "!has(self.backup) || !has(self.backup.serviceAccountName) || self.backup.serviceAccountName != (has(self.serviceAccountName) ? self.serviceAccountName : 'default')",
-        "message": "validators would share the backup's cloud identity; give spec.backup.serviceAccountName an account of its own"
+        "message": "validators would share the backup's cloud identity; set spec.backup.serviceAccountName to a separate account"
     }
 ]))]
 pub struct NetworkSpec {
@@ -367,10 +369,10 @@ impl LedgerParametersSpec {
 /// An account that is funded at height 0.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 pub struct GenesisAccountSpec {
-    /// Ed25519 public key of the owner, as 64 lowercase hex digits.
+    /// Address of the account: `bizra1…`, or 64 lowercase hex digits.
     #[schemars(length(max = 64), extend("x-kubernetes-validations" = [{
-        "rule": "self.matches('^[0-9a-f]{64}$')",
-        "message": "an address must be 64 lowercase hex digits, as printed by `bizra-node keygen`"
+        "rule": "self.matches('^([0-9a-f]{64}|bizra1[02-9ac-hj-np-z]{58})$')",
+        "message": "an address must be `bizra1` and 58 more characters, or 64 lowercase hex digits"
     }]))]
     pub address: String,
     /// Balance in base units: a decimal number of at most 18 digits, as a string.
@@ -379,6 +381,14 @@ pub struct GenesisAccountSpec {
         "message": "a balance must be a whole number of base units in quotes, such as \"1000\""
     }]))]
     pub balance: String,
+}
+
+impl GenesisAccountSpec {
+    /// The account as a genesis file has it, with a hex address. The API server cannot verify an address's checksum.
+    pub fn of_genesis(&self) -> Result<GenesisAccount, String> {
+        let address: Address = self.address.parse().map_err(|error| format!("account {}: {error}", self.address))?;
+        Ok(GenesisAccount { address: address.to_string(), balance: self.balance.clone() })
+    }
 }
 
 /// The Service for clients.

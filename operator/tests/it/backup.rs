@@ -44,7 +44,7 @@ async fn only_the_backup_node_gets_the_bucket_and_validators_are_not_restarted_f
     for (spec, objection) in [
         (json!({"restore": bucket}), "validators get no access"),
         (json!({"backup": {"url": "s3://ledger"}}), "needs credentials"),
-        (json!({"backup": {"url": "s3://ledger", "serviceAccountName": "default"}}), "an account of its own"),
+        (json!({"backup": {"url": "s3://ledger", "serviceAccountName": "default"}}), "a separate account"),
         (json!({"backup": {"url": "file:///etc", "secret": {"name": "bucket"}}}), "spec.backup.url"),
     ] {
         let error = change(&scenario, spec).await.unwrap_err().to_string();

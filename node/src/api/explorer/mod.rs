@@ -17,7 +17,7 @@ use axum::{Extension, Router};
 use bizra_ledger::{Member, Stake, Validator, ValidatorSetRecord};
 use bizra_simplex::Turns;
 use bizra_simplex::types::{Digest, Epoch, Height, ValidatorIndex};
-use bizra_transaction::{Address, TransactionId};
+use bizra_transaction::{Address, AddressError, TransactionId};
 use maud::Markup;
 use serde::Deserialize;
 
@@ -260,7 +260,8 @@ async fn account(
 ) -> Page {
     let content = async {
         let Path(address) = address?;
-        let address = Address(bytes(&address, "an address")?);
+        let address =
+            address.parse::<Address>().map_err(|error| PageError(StatusCode::BAD_REQUEST, error.to_string()))?;
         let (account, height) = gateway.account(address, None).await?;
         let (crate::state::OwnerState { validator, stake, turns, .. }, _) = gateway.validator(address, None).await?;
         let next_nonce = gateway.next_nonce(&address, &account);
@@ -338,13 +339,17 @@ async fn search(State(gateway): State<Gateway>, Query(Searched { q }): Query<Sea
             Ok(None) => PageError(StatusCode::NOT_FOUND, NOTHING_FOUND.to_owned()),
             Err(error) => error.into(),
         },
-        None => PageError(StatusCode::BAD_REQUEST, SEARCH_HELP.to_owned()),
+        None => match q.parse::<Address>() {
+            Ok(address) => return Redirect::to(&format!("/explorer/accounts/{address}")).into_response(),
+            Err(error @ AddressError::Checksum) => PageError(StatusCode::BAD_REQUEST, error.to_string()),
+            Err(AddressError::Format) => PageError(StatusCode::BAD_REQUEST, SEARCH_HELP.to_owned()),
+        },
     };
     gateway.page("Search", async { Err(error) }).await.into_response()
 }
 
 const SEARCH_HELP: &str =
-    "Search for a block height (a number), or for a block hash, transaction ID or account address (64 hex digits).";
+    "Search for a block height (a number), a block hash or transaction ID (64 hex digits), or an account address.";
 const NOTHING_FOUND: &str = "Nothing was found: this node has no block or transaction with this hash, and no account \
     with this address has funds or has sent a transaction.";
 

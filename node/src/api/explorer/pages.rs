@@ -259,7 +259,8 @@ pub(super) fn account(
     html! {
         h1 { "Account" }
         dl {
-            dt { "Address" } dd { code { (address) } }
+            dt { "Address" } dd { code { (address.to_bech32m()) } }
+            dt { "Public key" } dd { code { (address) } }
             dt { "Balance" } dd { (account.balance) }
             dt { "Transactions" } dd { (account.nonce) @if next_nonce != &account.nonce { " (next nonce " (next_nonce) ")" } }
             dt { "Stake" } dd { (stake.reserved) }

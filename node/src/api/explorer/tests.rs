@@ -54,6 +54,7 @@ async fn pages_show_chain_data_and_escape_untrusted_text() {
         (&format!("/explorer/transactions/{}", "0".repeat(64)), 404),
         ("/explorer/search?q=%3Cb%3E", 400),
         (&format!("/explorer/search?q={}", address(9)), 404),
+        (&format!("/explorer/search?q={}q", address(9).to_bech32m()), 400),
         (&format!("/explorer/accounts/{}?before=x", address(2)), 400),
     ] {
         let (found, text) = page(&node, path).await;
@@ -68,6 +69,7 @@ async fn pages_show_chain_data_and_escape_untrusted_text() {
         (format!("%200x{id}%20"), format!("transactions/{id}")),
         (id.to_uppercase(), format!("transactions/{id}")),
         (address(2).to_string(), format!("accounts/{}", address(2))),
+        (address(2).to_bech32m(), format!("accounts/{}", address(2))),
     ] {
         let (head, _) = raw(&node, &format!("GET /explorer/search?q={searched} HTTP/1.0"), b"").await;
         assert!(head.contains(&format!("location: /explorer/{found}\r\n")), "{head}");

@@ -1,6 +1,7 @@
 //! Reads the responses of a submission stream. Uses compact responses by sequence number, and falls back to one
 //! response per transaction ID if the node or gateway does not support them.
 
+use bizra_client::Remote;
 use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_proto::v1::submissions_client::SubmissionsClient;
@@ -10,7 +11,6 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, Streaming};
 
-use crate::light::Remote;
 use crate::mempool::Naming;
 
 /// Maximum messages in flight before sending blocks. Delayed transactions keep their scheduled time, so the delay shows

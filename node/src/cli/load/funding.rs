@@ -3,20 +3,19 @@
 use std::path::Path;
 use std::time::Duration;
 
-use bizra_proto::v1::ledger_client::LedgerClient;
+use bizra_client::Client;
 use bizra_proto::v1::{GetAccountResponse, GetChainResponse};
 use bizra_transaction::Transfer;
 use ed25519_zebra::SigningKey;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::sync::mpsc;
 
-use super::plan::{self, Scheduled};
+use super::plan::Scheduled;
 use super::stream as submission;
 use crate::cli::output::progress;
+use crate::cli::owner_key;
 use crate::cli::owner_key::OwnerKey;
 use crate::cli::termination::CliError;
-use crate::cli::{client, owner_key};
-use crate::light::Remote;
 
 /// Account reads in flight at a time.
 const READS_AT_ONCE: usize = 64;
@@ -27,13 +26,13 @@ const RECEIPT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Ensures that each account holds at least `needed`, and returns the accounts' nonces.
 pub(super) async fn prepare(
-    remote: &Remote,
+    client: &Client,
     chain: &GetChainResponse,
     keys: &[SigningKey],
     needed: u64,
     sponsor: Option<&Path>,
 ) -> Result<Vec<u64>, CliError> {
-    let accounts = read_accounts(&LedgerClient::new(remote.clone()), keys).await?;
+    let accounts = read_accounts(client, keys).await?;
     let underfunded: Vec<_> = keys.iter().zip(&accounts).filter(|(_, account)| account.balance < needed).collect();
     if !underfunded.is_empty() {
         let Some(sponsor) = sponsor else {
@@ -47,33 +46,27 @@ pub(super) async fn prepare(
         let sponsor = OwnerKey::open(sponsor)?;
         sponsor.lock().await?;
         progress(format_args!("funding {} accounts", underfunded.len()));
-        fund(remote, chain, &sponsor.key, &underfunded, needed).await?;
+        fund(client, chain, &sponsor.key, &underfunded, needed).await?;
     }
     Ok(accounts.into_iter().map(|account| account.nonce).collect())
 }
 
-async fn read_accounts(
-    client: &LedgerClient<Remote>,
-    keys: &[SigningKey],
-) -> Result<Vec<GetAccountResponse>, CliError> {
+async fn read_accounts(client: &Client, keys: &[SigningKey]) -> Result<Vec<GetAccountResponse>, CliError> {
     let addresses: Vec<_> = keys.iter().map(owner_key::address).collect();
-    let reads = addresses.into_iter().map(|address| {
-        let mut client = client.clone();
-        async move { client::account(&mut client, address.0).await }
-    });
-    stream::iter(reads).buffered(READS_AT_ONCE).try_collect().await
+    let reads = addresses.into_iter().map(|address| client.account(address));
+    Ok(stream::iter(reads.collect::<Vec<_>>()).buffered(READS_AT_ONCE).try_collect().await?)
 }
 
 async fn fund(
-    remote: &Remote,
+    client: &Client,
     chain: &GetChainResponse,
     sponsor: &SigningKey,
     underfunded: &[(&SigningKey, &GetAccountResponse)],
     needed: u64,
 ) -> Result<(), CliError> {
-    let id = plan::chain_id(chain)?;
+    let id = Client::chain_id(chain)?;
     let expiry_height = chain.finalized_height.saturating_add(EXPIRY_BLOCKS);
-    let mut nonce = client::account(&mut LedgerClient::new(remote.clone()), owner_key::address(sponsor).0).await?.nonce;
+    let mut nonce = client.account(owner_key::address(sponsor)).await?.nonce;
     for group in underfunded.chunks(TRANSFERS_AT_ONCE) {
         let mut transfers = Vec::with_capacity(group.len());
         for (key, account) in group {
@@ -89,7 +82,7 @@ async fn fund(
         // The channel has capacity for this one message.
         let _ = sender.try_send(transfers);
         drop(sender);
-        let outcome = submission::run(remote.clone(), schedule, tokio::time::Instant::now(), RECEIPT_TIMEOUT).await;
+        let outcome = submission::run(client.channel(), schedule, tokio::time::Instant::now(), RECEIPT_TIMEOUT).await;
         if outcome.applied < count {
             return Err(CliError::Failed(format!(
                 "only {} of {count} funding transfers were applied: {}",

@@ -16,16 +16,14 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
+use bizra_client::{Client, Credentials};
 use clap::{Args, Subcommand};
 use tokio::sync::mpsc;
 
-use super::client;
 use super::output::{OutputArgs, progress};
 use super::termination::CliError;
-use crate::light::Remote;
 use accounts::AccountsArgs;
 pub use accounts::genesis_accounts;
-use bizra_proto::v1::ledger_client::LedgerClient;
 
 use plan::{End, Plan, Scheduled, Section};
 use report::Report;
@@ -143,21 +141,21 @@ impl RunArgs {
         let mut tokens = tokens.iter().flat_map(|text| text.lines()).cycle();
         let mut clients = Vec::with_capacity(self.targets.len());
         for target in &self.targets {
-            clients.push(client::channel(target, tokens.next()).await?);
+            let credentials = tokens.next().map_or_else(Credentials::of_environment, Credentials::with_token)?;
+            clients.push(Client::connect_with(target, credentials).await?);
         }
-        let Some(remote) = clients.first().cloned() else {
+        let Some(first) = clients.first().cloned() else {
             return Err(CliError::Failed("at least one --target is required".to_owned()));
         };
-        let mut first = LedgerClient::new(remote.clone());
-        let chain = client::chain(&mut first).await?;
+        let chain = first.chain().await?;
         let keys = accounts::derive(&self.keys_seed, self.accounts.get());
         let needed = self.transactions().div_ceil(u64::from(self.accounts.get())) * plan::COST;
-        let nonces = funding::prepare(&remote, &chain, &keys, needed, self.sponsor_key.as_deref()).await?;
+        let nonces = funding::prepare(&first, &chain, &keys, needed, self.sponsor_key.as_deref()).await?;
 
         progress(format_args!("signing {} transactions", self.transactions()));
         let streams = NonZeroUsize::new(clients.len()).unwrap_or(NonZeroUsize::MIN);
         let end = self.count.map_or(End::Seconds(self.duration.get().into()), |count| End::Count(count.get().into()));
-        let mut plan = Plan::new((plan::chain_id(&chain)?, self.memo_bytes), keys, nonces, (end, rate), streams);
+        let mut plan = Plan::new((Client::chain_id(&chain)?, self.memo_bytes), keys, nonces, (end, rate), streams);
         let section = plan.sign(self.sign_ahead, chain.finalized_height);
 
         progress(format_args!("submitting {} a second to {} nodes", self.rate, clients.len()));
@@ -167,10 +165,10 @@ impl RunArgs {
             .into_iter()
             .map(|client| {
                 let (sender, schedule) = mpsc::channel(1);
-                (sender, tokio::spawn(stream::run(client, schedule, start, drain)))
+                (sender, tokio::spawn(stream::run(client.channel(), schedule, start, drain)))
             })
             .unzip();
-        let offered = supply(&mut first, plan, section, senders).await?;
+        let offered = supply(&first, plan, section, senders).await?;
         let mut report = Report::new(self, offered);
         for run in runs {
             report.add(run.await.map_err(CliError::failed)?, start);
@@ -182,7 +180,7 @@ impl RunArgs {
 /// Feeds each stream its part of a section, and signs the next section while that one is sent. Returns the number of
 /// transactions in the plan.
 async fn supply(
-    client: &mut LedgerClient<Remote>,
+    client: &Client,
     mut plan: Plan,
     mut section: Option<Section>,
     streams: Vec<mpsc::Sender<Vec<Scheduled>>>,
@@ -196,7 +194,7 @@ async fn supply(
         if !open {
             break;
         }
-        let height = if plan.is_signed() { 0 } else { client::chain(client).await?.finalized_height };
+        let height = if plan.is_signed() { 0 } else { client.chain().await?.finalized_height };
         (plan, section) = tokio::task::spawn_blocking(move || {
             let section = plan.sign(plan::SECTION_SECONDS, height);
             (plan, section)
@@ -240,7 +238,7 @@ mod tests {
         assert_eq!((summary.applied, summary.unanswered), (1_000, 0));
         // A batch is collected for 10 ms before it is sent.
         assert!(summary.latency_milliseconds.max > 10.0, "{:?}", summary.latency_milliseconds);
-        let chain = client::chain(&mut client::connect(&node.grpc, None).await.unwrap()).await.unwrap();
+        let chain = Client::connect(&node.grpc).await.unwrap().chain().await.unwrap();
         assert_eq!(chain.transactions, 1_000);
     }
 

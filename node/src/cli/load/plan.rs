@@ -6,13 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use bizra_proto::v1::GetChainResponse;
 use bizra_transaction::{ChainId, Transfer};
 use bytes::Bytes;
 use ed25519_zebra::SigningKey;
 
 use crate::cli::owner_key;
-use crate::cli::termination::CliError;
 
 const AMOUNT: u64 = 1;
 const FEE: u64 = 1;
@@ -180,12 +178,6 @@ fn sign_all(slots: &[Slot], sign: &(impl Fn(&Slot) -> Option<Scheduled> + Sync))
         let pieces: Vec<_> = pieces.collect();
         pieces.into_iter().flat_map(|thread| thread.join().unwrap_or_default()).collect()
     })
-}
-
-/// Validates the chain ID that a node reported.
-pub(super) fn chain_id(chain: &GetChainResponse) -> Result<ChainId, CliError> {
-    ChainId::new(&chain.chain_id)
-        .ok_or_else(|| CliError::Failed(format!("the node returned an invalid chain ID {:?}", chain.chain_id)))
 }
 
 #[cfg(test)]

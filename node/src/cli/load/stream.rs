@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ahash::HashMap;
+use bizra_client::Remote;
 use bizra_proto::v1;
 use hdrhistogram::Histogram;
 use tokio::sync::mpsc;
@@ -12,7 +13,6 @@ use tokio::time::Instant;
 
 use super::answers::{Answer, Answers, Name};
 use super::plan::Scheduled;
-use crate::light::Remote;
 use crate::mempool::Naming;
 
 /// Interval at which due transactions are sent together.

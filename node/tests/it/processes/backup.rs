@@ -4,6 +4,7 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::process::Command;
 
+use bizra_test_support::random::Random;
 use bizra_test_support::s3::{BUCKET, S3};
 use bizra_test_support::{wait, wait_for_count};
 use serde_json::Value;
@@ -198,6 +199,38 @@ fn a_prefix_with_another_chain_of_the_same_id_is_left_unchanged() {
     let [own, other] = devnets.each_ref().map(|devnet| devnet.genesis().hash.to_string());
     let error = run(&["backup", "verify", &url, "--genesis-hash", &other]).unwrap_err();
     assert!(error.contains(&format!("it holds only {own}")), "{error}");
+}
+
+#[test]
+#[ignore = "kills nodes 200 times; make test-all runs it"]
+fn two_writers_that_are_killed_200_times_leave_no_gap() {
+    let mut devnet = Devnet::with_full_nodes_and(1, 2, &["--accounts", "50", "--epoch-blocks", "32"]);
+    let url = format!("file://{}", devnet.path("bucket"));
+    devnet.run(0);
+    devnet.wait_ready(0);
+    let _traffic = Process::quiet(&mut devnet.load(1, &["--duration", "3600", "--rate", "100", "--accounts", "50"]));
+    let start = |node| Process::quiet(devnet.node(node).args(["--backup", &url]));
+    let backed_up = |node, height| wait_for_count("the backup", height, || devnet.count(node, "bizra_backup_height"));
+    std::thread::scope(|scope| {
+        for node in [1, 2] {
+            scope.spawn(move || {
+                let mut random = Random::new(node as u64);
+                for _ in 0..100 {
+                    let _writer = start(node);
+                    backed_up(node, 1);
+                    // An epoch, and so an object, takes less than a second.
+                    std::thread::sleep(random.milliseconds(0, 1_000));
+                }
+            });
+        }
+    });
+    let _writer = start(1);
+    let height = backed_up(1, devnet.height(0).unwrap());
+    for from in ["genesis", "snapshot"] {
+        let genesis = devnet.genesis().hash.to_string();
+        let verified = process::json(&["backup", "verify", &url, "--genesis-hash", &genesis, "--from", from]);
+        assert!(verified["height"].as_u64() >= Some(height), "{verified}");
+    }
 }
 
 /// Each outage lasts for more blocks than the nodes retain. `BIZRA_OUTAGE_BLOCKS=7500` makes that five minutes.

@@ -17,4 +17,6 @@ mod relay;
 mod released;
 mod retention;
 mod shell;
+mod signers;
 mod stops;
+mod wallet;

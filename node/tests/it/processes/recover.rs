@@ -101,7 +101,23 @@ impl Recovery<'_> {
     fn sign(&self, document: &str, owner: usize) -> Result<String, String> {
         let (file, key) = (self.path(document), self.path(&format!("owner-{owner}.key")));
         let hash = self.hash(document);
-        run(&["recover", "sign", "--document", &file, "--genesis", &self.genesis, "--key", &key, "--hash", &hash])
+        let agreed = ["--document", &file, "--genesis", &self.genesis, "--hash", &hash];
+        if owner > 0 {
+            return run(&[&["recover", "sign", "--key", &key], &agreed[..]].concat());
+        }
+        // The first owner's key is outside `bizra-node`, in the PKCS #8 format.
+        let (external, message) = (self.path("owner.der"), format!("{file}.bin"));
+        let der = format!("302e020100300506032b657004220420{}", fs::read_to_string(&key).unwrap().trim());
+        fs::write(&external, hex::decode(der).unwrap()).unwrap();
+        let _ = fs::remove_file(&message);
+        run(&[&["recover", "prepare", "--out", &message], &agreed[..]].concat())?;
+        let attach = |signed: &str| {
+            let (owner, signature) =
+                (run(&["address", "--key", &key])?, super::signers::sign_with_openssl(&external, signed));
+            run(&[&["recover", "attach", "--owner", &owner, "--signature", &signature], &agreed[..]].concat())
+        };
+        assert!(attach(&file).unwrap_err().contains("is not valid for this document"));
+        attach(&message)
     }
 
     fn apply(&self, document: &str, folder: &str) -> Result<String, String> {

@@ -125,7 +125,8 @@ pub(super) fn chain_of(network: &Network, config_map: &ConfigMap) -> Result<(Gen
     }
     let wanted = &network.spec.genesis;
     let theirs: BTreeSet<_> = genesis.accounts.iter().map(|account| (&account.address, &account.balance)).collect();
-    let ours: BTreeSet<_> = wanted.accounts.iter().map(|account| (&account.address, &account.balance)).collect();
+    let accounts = accounts_of(network)?;
+    let ours: BTreeSet<_> = accounts.iter().map(|account| (&account.address, &account.balance)).collect();
     let is_owner =
         |address: &String| genesis.validators.iter().any(|validator| validator.owner.as_ref() == Some(address));
     let spare = theirs.difference(&ours).filter(|(address, _)| !is_owner(address));
@@ -139,6 +140,13 @@ pub(super) fn chain_of(network: &Network, config_map: &ConfigMap) -> Result<(Gen
         return Err(other("it names validators of another network".to_owned()));
     }
     Ok((genesis, hash))
+}
+
+/// The accounts of `spec.genesis`, as the genesis file has them.
+fn accounts_of(network: &Network) -> Result<Vec<GenesisAccount>, Reason> {
+    let accounts = network.spec.genesis.accounts.iter().map(GenesisAccountSpec::of_genesis);
+    let remedy = "spec.genesis is immutable, so delete this Network and apply the corrected one";
+    accounts.collect::<Result<_, _>>().map_err(|error| Reason::new("InvalidGenesis", format!("{error}; {remedy}")))
 }
 
 /// Determines the state of the ceremony.
@@ -279,16 +287,16 @@ fn compose(
     };
     let mut validators: Vec<GenesisValidator> = reports.into_iter().map(validator).collect();
     let spare = owners::endow(&mut validators, network, (&parameters, policy), seed);
-    let account = |account: &GenesisAccountSpec| GenesisAccount {
-        address: account.address.clone(),
-        balance: account.balance.clone(),
+    let accounts = match accounts_of(network) {
+        Ok(accounts) => accounts,
+        Err(reason) => return Ceremony::Stalled(reason),
     };
     let genesis = Genesis {
         version: 1,
         chain_id: network.spec.chain_id.clone(),
         time_milliseconds,
         validators,
-        accounts: network.spec.genesis.accounts.iter().map(account).chain(spare).collect(),
+        accounts: accounts.into_iter().chain(spare).collect(),
         parameters,
     };
     let file = GenesisFile { genesis, policy };

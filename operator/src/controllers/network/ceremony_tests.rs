@@ -94,6 +94,19 @@ fn a_genesis_with_a_minimum_fee_funds_the_owners_and_stays_valid_when_the_policy
 }
 
 #[test]
+fn a_bech32m_account_is_written_in_hex_and_one_with_a_typo_stalls_the_ceremony() {
+    let (address, mut network) = (bizra_transaction::Address([9; 32]), network("demo-1"));
+    network.spec.genesis.accounts = vec![GenesisAccountSpec { address: address.to_bech32m(), balance: "7".to_owned() }];
+    let file = composed(&network, &reports());
+    assert_eq!(file.genesis.accounts[0].address, address.to_string());
+    let map = genesis::config_map("demo", "default", &file).unwrap();
+    assert_eq!(genesis_of(&network, &map).map(|(genesis, _)| genesis), Ok(file.genesis));
+    network.spec.genesis.accounts[0].address.replace_range(6..7, "q");
+    let ceremony = assess(&network, None, &pods(&reports()), &claims(), Some(&seed()), NOW);
+    assert!(matches!(&ceremony, Ceremony::Stalled(reason) if reason.message.contains("typo")), "{ceremony:?}");
+}
+
+#[test]
 fn no_genesis_without_the_seed_of_the_owners() {
     let ceremony = assess(&network("demo-1"), None, &pods(&reports()), &claims(), None, NOW);
     assert_eq!(ceremony, Ceremony::Waiting(Vec::new()));

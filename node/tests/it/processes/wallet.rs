@@ -1,0 +1,116 @@
+//! Tests the wallet and the event subscription of `bizra-client` against a real node.
+
+use std::time::Duration;
+
+use bizra_client::{
+    Address, Client, FileJournal, Journal as _, JournalEntry, PayError, Payment, Signer, Wallet, WalletOptions, v1,
+};
+use bizra_transaction::{AnyAction, ChainId, Terms};
+use ed25519_zebra::SigningKey;
+use futures::future::join_all;
+
+use crate::common::devnet::Devnet;
+
+struct Setup {
+    devnet: Devnet,
+    client: Client,
+    signer: Signer,
+    to: Address,
+}
+
+impl Setup {
+    async fn new() -> Self {
+        let mut devnet = Devnet::make(1, &[]);
+        devnet.run(0);
+        devnet.wait_ready(0);
+        let (client, signer) =
+            (Client::connect(&devnet.url(0)).await, Signer::from_key_file(devnet.path("account.key")));
+        Self {
+            client: client.unwrap(),
+            signer: signer.unwrap(),
+            to: Signer::from(SigningKey::from([2; 32])).address(),
+            devnet,
+        }
+    }
+
+    /// Opens a wallet whose journal has these payments: ID, amount, nonce and expiry height.
+    async fn wallet(&self, journal: &str, trust_node: bool, signed: &[(&str, u64, u64, u64)]) -> Wallet {
+        let mut journal = FileJournal::open(self.devnet.path(journal)).unwrap();
+        for &(id, amount, nonce, expiry_height) in signed {
+            let terms = Terms { chain: ChainId::new("devnet").unwrap(), nonce, fee: 0, expiry_height };
+            let bytes = self.signer.sign(&terms, &AnyAction::Transfer { recipient: self.to, amount, memo: &[] }).await;
+            journal
+                .append(&[JournalEntry { id: id.to_owned(), transaction: hex::encode(bytes.unwrap()), cancels: None }])
+                .unwrap();
+        }
+        let options = WalletOptions { journal: Some(Box::new(journal)), trust_node };
+        Wallet::open(self.client.clone(), self.signer.clone(), options).await.unwrap()
+    }
+
+    fn payment(&self, id: &str, amount: u64) -> Payment {
+        Payment { id: Some(id.to_owned()), ..Payment::new(self.to, amount) }
+    }
+
+    async fn received(&self) -> u64 {
+        self.client.account(self.to).await.unwrap().balance
+    }
+}
+
+fn reason<T: std::fmt::Debug>(result: Result<T, PayError>) -> String {
+    match result {
+        Err(PayError::NotApplied { reason, .. }) => reason,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_journal_is_completed_through_an_expiry_and_a_cancellation_and_no_id_pays_twice() {
+    let setup = Setup::new().await;
+    setup.devnet.wait_height(0, 1);
+    let signed = [("expired", 1, 0, 1), ("too much", u64::MAX / 2, 1, 9_000), ("unasked", 10, 2, 9_000)];
+    let wallet = setup.wallet("journal", false, &signed).await;
+    let paid = join_all([1, 2].map(|_| wallet.pay(setup.payment("new", 100)))).await;
+    assert_eq!(paid[0].as_ref().unwrap(), paid[1].as_ref().unwrap());
+    wallet.pay(setup.payment("expired", 1)).await.unwrap();
+    assert_eq!(reason(wallet.pay(setup.payment("too much", u64::MAX / 2)).await), "InsufficientBalance");
+    assert!(matches!(wallet.pay(setup.payment("new", 101)).await, Err(PayError::IdInUse(_))));
+    assert_eq!(reason(wallet.pay(Payment::new(setup.to, u64::MAX)).await), "InsufficientBalance");
+    assert_eq!(reason(wallet.pay(Payment::new(Address([2; 32]), 1)).await), "InvalidRecipient");
+    assert_eq!(reason(wallet.pay(Payment { memo: vec![0; 513], ..Payment::new(setup.to, 1) }).await), "NotSigned");
+
+    std::fs::copy(setup.devnet.path("journal"), setup.devnet.path("copy")).unwrap();
+    let reopened = setup.wallet("copy", false, &[]).await;
+    assert_eq!(reopened.pay(setup.payment("new", 100)).await.unwrap(), *paid[0].as_ref().unwrap());
+    reopened.pay(setup.payment("later", 1_000)).await.unwrap();
+    assert_eq!(setup.received().await, 1_111);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_payment_whose_nonce_was_used_moves_to_a_new_one_only_if_the_node_is_trusted() {
+    let setup = Setup::new().await;
+    setup.wallet("first", false, &[]).await.pay(setup.payment("rival", 1)).await.unwrap();
+    let wallet = setup.wallet("untrusting", false, &[("lost", 10, 0, 9_000)]).await;
+    assert_eq!(reason(wallet.pay(setup.payment("lost", 10)).await), "NonceTooLow");
+    let wallet = setup.wallet("trusting", true, &[("lost", 100, 0, 9_000)]).await;
+    wallet.pay(setup.payment("lost", 100)).await.unwrap();
+    assert_eq!(setup.received().await, 101);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_payment_and_a_subscription_continue_after_the_node_restarts() {
+    let mut setup = Setup::new().await;
+    let request = v1::SubscribeRequest { types: vec!["Transferred".to_owned()], ..Default::default() };
+    let (mut events, wallet) = (setup.client.events(request).await.unwrap(), setup.wallet("journal", false, &[]).await);
+    wallet.pay(setup.payment("first", 1)).await.unwrap();
+    assert_eq!(events.next().await.unwrap().unwrap().amount, Some(1));
+    let second = setup.wallet("second", false, &[("second", 2, 1, 9_000)]).await;
+    setup.devnet.stop(0);
+    let impatient = Payment { timeout: Some(Duration::from_millis(100)), ..setup.payment("second", 2) };
+    assert!(matches!(second.pay(impatient).await, Err(PayError::OutcomeUnknown { id, .. }) if id == "second"));
+    setup.devnet.run(0);
+    second.pay(setup.payment("second", 2)).await.unwrap();
+    wallet.pay(setup.payment("third", 3)).await.unwrap();
+    for amount in [2, 3] {
+        assert_eq!(events.next().await.unwrap().unwrap().amount, Some(amount));
+    }
+}

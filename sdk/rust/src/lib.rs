@@ -1,0 +1,34 @@
+//! A client of a BIZRA network, over gRPC. [`Wallet`] makes payments exactly once, [`Client`] queries a node and follows
+//! its events, and [`OfflineReceipt`] proves a transaction without a node.
+//!
+//! ```no_run
+//! use bizra_client::{Client, Payment, Signer, Wallet, WalletOptions};
+//!
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+//! let client = Client::connect("http://127.0.0.1:27101").await?;
+//! let wallet = Wallet::open(client, Signer::from_key_file("devnet/account.key")?, WalletOptions::default()).await?;
+//! let to = "bizra132yw8ht5p8cetl2jmvknewjawt9xwzdlrk2pyxlnwjyqrdq0dawq5dznpm".parse()?;
+//! println!("applied at height {}", wallet.pay(Payment::new(to, 250)).await?.height);
+//! # Ok(())
+//! # }
+//! ```
+
+mod client;
+mod connection;
+mod delivery;
+mod error;
+mod events;
+mod receipt;
+mod signer;
+mod wallet;
+
+pub use bizra_proto::v1;
+pub use bizra_transaction::{Address, TransactionId};
+pub use client::{Client, MIN_HEIGHT, Receipt};
+pub use connection::{Credentials, Remote, endpoint, node_url};
+pub use delivery::{Agreement, Outcome, random_expiry};
+pub use error::{ClientError, root_cause};
+pub use events::Events;
+pub use receipt::{InclusionProof, OfflineReceipt, ProofError, ReceiptError, Validators, VerifiedReceipt};
+pub use signer::{Signer, SignerError, parse_secret_key};
+pub use wallet::{FileJournal, Journal, JournalEntry, PayError, Payment, Wallet, WalletOptions};

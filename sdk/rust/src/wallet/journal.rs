@@ -1,0 +1,110 @@
+//! The durable record of every transaction that a wallet has signed.
+
+use std::fs::{File, OpenOptions, TryLockError};
+use std::io::{self, Read as _, Seek as _, Write as _};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+/// One signed version of a payment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JournalEntry {
+    /// The payment's ID.
+    pub id: String,
+    /// The signed transaction, in hex.
+    pub transaction: String,
+    /// If the transaction cancels the payment: the rejection that caused this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cancels: Option<String>,
+}
+
+/// An append-only store, such as a file or a database table. The methods may block.
+pub trait Journal: Send + Sync {
+    /// Returns all entries, in the order in which they were appended.
+    fn load(&mut self) -> io::Result<Vec<JournalEntry>>;
+
+    /// Appends entries, and returns once they would survive a power loss.
+    fn append(&mut self, entries: &[JournalEntry]) -> io::Result<()>;
+}
+
+/// A journal with one JSON object on each line. The file is locked while it is open.
+#[derive(Debug)]
+pub struct FileJournal(File);
+
+impl FileJournal {
+    /// Opens or creates the file.
+    pub fn open(path: impl AsRef<Path>) -> io::Result<Self> {
+        let path = std::path::absolute(path)?;
+        let file = OpenOptions::new().read(true).append(true).create(true).open(&path)?;
+        if let Err(TryLockError::WouldBlock) = file.try_lock() {
+            return Err(io::Error::other(format!("another wallet is using {}; stop it first", path.display())));
+        }
+        if cfg!(unix) {
+            File::open(path.parent().unwrap_or(&path))?.sync_all()?;
+        }
+        Ok(Self(file))
+    }
+}
+
+impl Journal for FileJournal {
+    fn load(&mut self) -> io::Result<Vec<JournalEntry>> {
+        let mut bytes = Vec::new();
+        self.0.rewind()?;
+        self.0.read_to_end(&mut bytes)?;
+        let bytes_of_lines = bytes.iter().rposition(|&byte| byte == b'\n').map_or(0, |last| last + 1);
+        let (lines, tail) = bytes.split_at(bytes_of_lines);
+        let mut entries = Vec::new();
+        let lines = lines.strip_prefix(b"\xef\xbb\xbf").unwrap_or(lines).split(|&byte| byte == b'\n');
+        for (line, number) in lines.zip(1..).filter(|(line, _)| !line.trim_ascii().is_empty()) {
+            let damaged = |error| io::Error::other(format!("line {number} is damaged ({error}); restore the file"));
+            entries.push(serde_json::from_slice(line).map_err(damaged)?);
+        }
+        if let Ok(entry) = serde_json::from_slice(tail) {
+            // An editor may have removed the last newline.
+            entries.push(entry);
+            self.0.write_all(b"\n")?;
+        } else {
+            // A crash interrupted this write, so its transaction was never sent.
+            self.0.set_len(bytes_of_lines as u64)?;
+        }
+        // The process that wrote the entries may have died before it synced them.
+        self.0.sync_data().map(|()| entries)
+    }
+
+    fn append(&mut self, entries: &[JournalEntry]) -> io::Result<()> {
+        let mut lines = Vec::new();
+        for entry in entries {
+            serde_json::to_writer(&mut lines, entry)?;
+            lines.push(b'\n');
+        }
+        self.0.write_all(&lines)?;
+        self.0.sync_data()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    fn entry(id: &str) -> JournalEntry {
+        JournalEntry { id: id.to_owned(), transaction: "00".to_owned(), cancels: None }
+    }
+
+    #[test]
+    fn only_an_incomplete_last_entry_is_dropped() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let line = serde_json::to_string(&entry("a")).unwrap();
+        for text in [format!("{line}\n{}", &line[..9]), format!("\u{feff}{line}\r\n\r\n"), line.clone()] {
+            std::fs::write(&file, text).unwrap();
+            let mut journal = FileJournal::open(&file).unwrap();
+            assert_eq!(journal.load().unwrap(), [entry("a")]);
+            journal.append(&[entry("b")]).unwrap();
+            assert!(FileJournal::open(&file).unwrap_err().to_string().contains("another wallet"));
+            drop(journal);
+            assert_eq!(FileJournal::open(&file).unwrap().load().unwrap(), [entry("a"), entry("b")]);
+        }
+        std::fs::write(&file, format!("{}\n{line}\n", &line[..9])).unwrap();
+        assert!(FileJournal::open(&file).unwrap().load().unwrap_err().to_string().contains("line 1"));
+    }
+}

@@ -1,0 +1,6 @@
+//! Generates `sdk/vectors.json`, and checks this crate against it as the other SDKs do.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+mod receipts;
+mod transactions;
+mod vectors;
