@@ -7,6 +7,7 @@
 //! separately.
 
 mod against;
+mod backup;
 mod devnet;
 mod load;
 mod peer;
@@ -110,32 +111,36 @@ enum Action {
         #[arg(value_name = "FILE")]
         other: PathBuf,
     },
+    /// Compare networks with and without a backup, running both at the same time. Set --rate above saturation.
+    Backup,
+    /// Measure the time to restore a chain, and one of a tenth of its size.
+    Restore {
+        /// Number of accounts. The chain has eight transfers for each.
+        #[arg(default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(10..))]
+        accounts: u64,
+    },
 }
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    if let Some(Action::Peer(peer)) = &arguments.action {
-        return match peer::compare(&arguments, peer) {
-            Ok(true) => ExitCode::SUCCESS,
-            Ok(false) => ExitCode::FAILURE,
-            Err(error) => {
-                eprintln!("bench: {error}");
-                ExitCode::FAILURE
-            }
-        };
-    }
     let modes = arguments.mode.map_or(vec![Mode::Signed, Mode::Opaque], |mode| vec![mode]);
-    for mode in modes {
-        let result = match &arguments.action {
-            Some(Action::Against { other }) => against::compare(&arguments, mode, other),
-            _ => bench(&arguments, mode),
-        };
-        if let Err(error) = result {
+    let each_mode =
+        |run: &dyn Fn(Mode) -> Result<(), BenchError>| modes.iter().copied().try_for_each(run).map(|()| true);
+    let result = match &arguments.action {
+        None => each_mode(&|mode| bench(&arguments, mode)),
+        Some(Action::Against { other }) => each_mode(&|mode| against::compare(&arguments, mode, other)),
+        Some(Action::Peer(peer)) => peer::compare(&arguments, peer),
+        Some(Action::Backup) => backup::cost::compare(&arguments).map(|()| true),
+        Some(Action::Restore { accounts }) => backup::restore::measure(&arguments, *accounts),
+    };
+    match result {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
+        Err(error) => {
             eprintln!("bench: {error}");
-            return ExitCode::FAILURE;
+            ExitCode::FAILURE
         }
     }
-    ExitCode::SUCCESS
 }
 
 fn bench(arguments: &Arguments, mode: Mode) -> Result<(), BenchError> {

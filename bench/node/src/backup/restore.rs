@@ -1,0 +1,114 @@
+//! Measures how long a restore takes, for two chains whose sizes differ by a factor of ten.
+//!
+//! The chains are opaque, which makes them several times faster to produce. A restore verifies the validators'
+//! signatures but never those of transactions, so it does the same work as for a signed chain.
+
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use bizra_client::Client;
+use bizra_test_support::random::Random;
+use bizra_test_support::s3::S3;
+use bizra_test_support::{Progress, wait_for_count};
+use bizra_transaction::{Address, AnyAction, ChainId, OPAQUE_CHAIN, Terms, UnsignedTransaction};
+use bytes::Bytes;
+use serde_json::{Value, json};
+
+use super::{Network, output_of};
+use crate::{Arguments, BenchError, write};
+
+const TRANSFERS_PER_ACCOUNT: u64 = 8;
+/// The most that a request may hold.
+const TRANSFERS_PER_REQUEST: u64 = 1_024;
+const RESTORE_SECONDS_MAX: f64 = 300.0;
+/// The time may exceed its proportion to the data by this factor, because of noise.
+const NOISE_FACTOR: f64 = 1.2;
+
+/// Returns true if the larger restore is fast enough, and no slower per transaction than the smaller.
+pub(crate) fn measure(arguments: &Arguments, accounts: u64) -> Result<bool, BenchError> {
+    let bucket = S3::start_at(Ipv4Addr::LOCALHOST);
+    let [small, large] =
+        [restore(&arguments.node, &bucket, accounts / 10)?, restore(&arguments.node, &bucket, accounts)?];
+    let seconds = |result: &Value, from: &str| result[from]["seconds"].as_f64().unwrap_or(f64::INFINITY);
+    let growth = seconds(&large, "genesis") / seconds(&small, "genesis");
+    println!("  ten times the data takes {growth:.1} times as long");
+    write(&arguments.out, "restore", &json!({"small": small, "large": large, "growth": growth}))?;
+    let slowest = seconds(&large, "genesis").max(seconds(&large, "snapshot"));
+    Ok(growth <= 10.0 * NOISE_FACTOR && slowest <= RESTORE_SECONDS_MAX)
+}
+
+fn restore(node: &Path, bucket: &S3, accounts: u64) -> Result<Value, BenchError> {
+    let network = Network::start(node, &["--validators", "1", "--opaque"], &["v0"], Some(bucket))?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| BenchError::Io("a runtime".to_owned(), error))?;
+    let genesis_hash =
+        runtime.block_on(produce(&network, accounts)).map_err(|error| BenchError::Load(error.to_string()))?;
+    network.wait_for_head("bizra_backup_height");
+    let url = network.backup_url();
+    drop(network);
+    let mut result = json!({"accounts": accounts, "transactions": accounts * TRANSFERS_PER_ACCOUNT});
+    for from in ["genesis", "snapshot"] {
+        let mut verify = Command::new(node);
+        verify.args(["backup", "verify", &url, "--genesis-hash", &genesis_hash, "--from", from, "--output", "json"]);
+        let output = output_of(verify.envs(bucket.settings("reader", "reader")))?;
+        let restored: Value = serde_json::from_slice(&output).map_err(|error| BenchError::Load(error.to_string()))?;
+        let (seconds, executed) = (restored["seconds"].as_f64().unwrap_or_default(), &restored["transactions"]);
+        println!("  {accounts} accounts, from the {from}: {executed} transactions executed in {seconds:.1} s");
+        result[from] = restored;
+    }
+    Ok(result)
+}
+
+fn address(index: u64) -> Address {
+    Address(random_bytes(&mut Random::new(index)))
+}
+
+fn random_bytes<const N: usize>(random: &mut Random) -> [u8; N] {
+    std::array::from_fn(|_| random.below(256) as u8)
+}
+
+/// Funds the accounts, then makes each pay random others. Returns the genesis hash.
+async fn produce(network: &Network, accounts: u64) -> Result<String, Box<dyn std::error::Error>> {
+    let funder = bizra_client::Signer::from_key_file(network.folder.path().join("account.key"))?.address();
+    let (client, chain) = (Client::connect(&network.url(0)).await?, ChainId::new(OPAQUE_CHAIN).ok_or("no chain ID")?);
+    let (mut random, mut reported) = (Random::new(u64::MAX), Instant::now());
+    for round in 0..TRANSFERS_PER_ACCOUNT {
+        for first in (0..accounts).step_by(TRANSFERS_PER_REQUEST as usize) {
+            let expiry_height = client.chain().await?.finalized_height + 50_000;
+            let mut transfers = Vec::new();
+            for index in first..accounts.min(first + TRANSFERS_PER_REQUEST) {
+                let (sender, nonce, recipient, amount) = match round {
+                    0 => (funder, index, address(index), 1_000),
+                    _ => (address(index), round - 1, address(random.below(accounts)), 1),
+                };
+                // A 256-byte transfer. Random bytes stand for the signature, because they compress as little.
+                let action = AnyAction::Transfer { recipient, amount, memo: &[0; 60] };
+                let unsigned =
+                    UnsignedTransaction::new(sender, &Terms { chain, nonce, fee: 0, expiry_height }, &action)?;
+                let body = &unsigned.message()[unsigned.message().len() - 192..];
+                transfers.push([body, &random_bytes::<64>(&mut random)].concat().into());
+            }
+            submit_all(&client, transfers).await?;
+            if reported.elapsed() > Duration::from_secs(30) {
+                reported = Instant::now();
+                println!("  submitted {} of {} transfers", round * accounts + first, TRANSFERS_PER_ACCOUNT * accounts);
+            }
+        }
+        wait_for_count("receipts", (round + 1) * accounts, || network.count(0, "bizra_ledger_receipts_total"));
+    }
+    Ok(client.chain().await?.genesis_hash)
+}
+
+/// Resends transfers until all are admitted.
+async fn submit_all(client: &Client, mut transfers: Vec<Bytes>) -> Result<(), bizra_client::ClientError> {
+    let mut progress = Progress::new("the admission of transfers");
+    while !transfers.is_empty() {
+        let admissions = client.submit(transfers.clone()).await?;
+        let mut rejections = admissions.iter().map(|admission| &admission.rejection);
+        progress.observe((transfers.len(), rejections.clone().find(|reason| !reason.is_empty()).cloned()));
+        transfers.retain(|_| rejections.next().is_some_and(|reason| !reason.is_empty()));
+    }
+    Ok(())
+}
