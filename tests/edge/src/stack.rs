@@ -47,7 +47,7 @@ pub struct Stack {
     full_nodes: u16,
     secrets: PathBuf,
     _held: TcpListener,
-    _devnet: Process,
+    devnet: Process,
     folder: tempfile::TempDir,
 }
 
@@ -86,7 +86,7 @@ impl Stack {
             full_nodes: settings.full_nodes,
             secrets: secrets.to_owned(),
             _held: held,
-            _devnet: devnet,
+            devnet,
             folder,
         };
         let redis = settings.gateway["rateLimit"]["redisAddress"].is_null().then(free_port);
@@ -146,6 +146,17 @@ impl Stack {
     pub fn signal_node(&self, index: u16, signal: &str) {
         let pid = self.pid(&format!("f{index}")).to_string();
         assert!(Command::new("kill").args([signal, &pid]).status().unwrap().success());
+    }
+
+    /// Kills a full node. The devnet's supervisor is suspended first, because it would stop the other nodes.
+    pub fn kill_full_node(&self, index: u16) {
+        assert!(Command::new("kill").args(["-STOP", &self.devnet.pid().to_string()]).status().unwrap().success());
+        self.signal_node(index, "-KILL");
+    }
+
+    /// Returns the current metrics of a full node.
+    pub fn full_node_metrics(&self, index: u16) -> Metrics {
+        Metrics::scrape(self.port(VALIDATORS + index, 4)).unwrap()
     }
 
     /// Returns the gRPC URLs of the validators and of the full nodes.

@@ -6,5 +6,6 @@ mod gateway;
 mod hydra;
 mod keys;
 mod nginx;
+mod sdks;
 mod services;
 mod streams;
