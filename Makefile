@@ -77,7 +77,13 @@ test-unit: binaries ## Run the Rust tests that need no cluster, only an API serv
 
 .PHONY: test-edge
 test-edge: binaries ## Test the gateway with a real Envoy, rate-limit service, Redis and identity provider
-	@scripts/step.sh test-edge tests/with.sh edge hydra nginx -- tests/cargo-test.sh --test edge -- --include-ignored
+	@scripts/step.sh test-edge tests/with.sh edge hydra nginx -- tests/cargo-test.sh --test edge -- --include-ignored --skip sdks::
+
+.PHONY: test-sdks
+test-sdks: binaries ## Test the SDKs: installed from packages, in a browser, with an HSM, and with 1,000 payments under faults
+	@scripts/step.sh test-typescript tests/with.sh browser nodejs -- tests/npm.sh test test:slow
+	@scripts/step.sh test-python tests/with.sh browser -- sdk/python/test.sh all
+	@tests/with.sh edge nodejs python -- tests/cargo-test.sh --test edge -- --ignored --nocapture --test-threads 1 sdks::
 
 .PHONY: e2e-projections
 e2e-projections: setup ## Project a chain into five real stores with KILLS=50 kills, compare all data, and test the explorer in a browser
@@ -208,6 +214,16 @@ bench-state: build-dist ## Measure memory, snapshots, restarts and joins with AC
 bench-against: build-dist ## Compare this node with the binary OTHER, side by side at RATE=5000 each (five minutes)
 	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
 	@$(DIST)/bizra-bench --node $(DIST)/bizra-node --rate $(or $(RATE),5000) --duration 10 --runs 6 against $(OTHER)
+
+.PHONY: bench-backup
+bench-backup: build-dist ## Compare the throughput of networks with and without a backup, side by side at saturation (PAIRS=6); JSON in target/bench/
+	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
+	@tests/with.sh s3 -- $(DIST)/bizra-bench --node $(DIST)/bizra-node --rate $(or $(RATE),15000) --duration 10 --runs $(or $(PAIRS),6) backup
+
+.PHONY: bench-restore
+bench-restore: build-dist ## Restore ACCOUNTS=1000000 accounts with eight transfers each, and a tenth of that (10 GB of disk); JSON in target/bench/
+	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
+	@tests/with.sh s3 -- $(DIST)/bizra-bench --node $(DIST)/bizra-node restore $(ACCOUNTS)
 
 .PHONY: faults-node
 faults-node: binaries ## Test real validators with KILLS=300 kills, CUTS=100 power cuts and FLIPS=240 flipped bytes at RATE=400 (half an hour); JSON in target/faults/

@@ -89,6 +89,8 @@ test_prerequisites() {
         [[ ${version:-0} -ge 17 ]] || stops_tests "Java ${version:-of an unknown version} is older than 17, which Kafka needs" \
             "put Java 17 or 21 first in PATH"
     fi
+    has_nodejs || can_download_conda || stops_tests "no Node.js 20.19 or later with npm, which the TypeScript SDK needs" \
+        "install it, or install micromamba: https://mamba.readthedocs.io"
     if ! has apt-get; then
         compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || [[ -n ${BIZRA_POSTGRES:-} ]] ||
             stops_tests "no PostgreSQL, and no apt to download it" "install it, then: export BIZRA_POSTGRES=/directory/of/initdb"

@@ -24,6 +24,9 @@ download_conda() {
     done < <(conda_pins "$set")
 }
 
+# has_nodejs: succeeds if the machine has npm and a Node.js that can run the TypeScript SDK's tests.
+has_nodejs() { command -v npm >/dev/null && printf 'v20.19\n%s\n' "$(node --version)" | sort --check=quiet --version-sort; }
+
 # debian_version PACKAGE: prints the version that apt would install, or nothing.
 debian_version() { LC_ALL=C apt-cache policy "$1" 2>/dev/null | sed -n '/(none)/d; s/.*Candidate: //p'; }
 

@@ -16,6 +16,7 @@ check go-vet bash -c '. scripts/go-settings.sh && cd tools/cluster && go_skip_op
 command -v shellcheck >/dev/null || scripts/packages.sh <(echo shellcheck shellcheck)
 check shellcheck bash -c 'git ls-files -z "*.sh" .ci/run | xargs -0 shellcheck --external-sources --severity warning'
 check python scripts/lint-python.sh
+check typescript tests/with.sh nodejs -- tests/npm.sh build lint
 
 deny=$cache/tools/cargo-deny-0.20.2/bin/cargo-deny
 if [[ ! -x $deny ]]; then

@@ -6,7 +6,7 @@ bin=${CARGO_TARGET_DIR:-$PWD/target}/release
 cargo_test=tests/cargo-test.sh
 
 build_tools() {
-    run build-tools tests/with.sh cluster edge postgres kafka prometheus -- true
+    run build-tools tests/with.sh cluster edge postgres kafka prometheus python nodejs -- tests/npm.sh
 }
 
 build_rust() {
@@ -19,15 +19,17 @@ build_rust() {
 common_steps() {
     step links scripts/docs.sh check
     step references python3 -B scripts/reference --check "$bin"
-    step unit tests/with.sh edge -- $cargo_test --lib --bins --test it --test fuzz -- "$@"
+    step unit tests/with.sh edge -- $cargo_test --lib --bins --test it --test fuzz --test vectors -- "$@"
     step cluster-unit tests/go-unit.sh tools/cluster ./cmd/cluster ./csi/... ./internal/... ./policy/...
     step scripts $cargo_test --as-root --test scripts -- "$@"
     # The remaining tests mostly wait for other processes, so they run more threads than there are cores.
     step node tests/with.sh ${1:+s3} -- $cargo_test --test node -- --test-threads 6 "$@"
+    step sdk-typescript tests/with.sh nodejs -- tests/npm.sh test
 }
 
 suite_fast() {
     common_steps
+    step sdk-python tests/with.sh -- sdk/python/test.sh
     step simulation "$bin/bizra-sim" --seeds "${SIM_SEEDS:-40}" --require-views 30000 --require-faults 100000 --require-epochs 500
     step simulation-clients "$bin/bizra-sim" clients --seeds 1000
     step faults tests/faults/run.sh "$bin/bizra-node" --kills 8 --cuts 2 --flips 8
@@ -41,6 +43,8 @@ suite_all() {
     step lint make lint
     step site make docs
     common_steps --include-ignored
+    step sdk-typescript-installed tests/with.sh browser nodejs -- tests/npm.sh test:slow
+    step sdk-python tests/with.sh browser -- sdk/python/test.sh all
     step doc-tests $cargo_test --doc
     step benchmark-unit cargo test --release --locked --package 'bizra-bench*'
     step cometbft-unit tests/go-unit.sh bench/cometbft ./internal/...
@@ -67,7 +71,7 @@ suite_all() {
     step argocd tests/with.sh cluster edge argocd -- $cargo_test --test api_server -- --ignored argocd::
     step flux tests/with.sh cluster flux -- $cargo_test --test api_server -- --ignored flux::
 
-    step edge tests/with.sh edge hydra nginx -- $cargo_test --test edge -- --include-ignored
+    step edge tests/with.sh edge hydra nginx nodejs python -- $cargo_test --test edge -- --include-ignored
     step monitoring tests/with.sh edge postgres prometheus jaeger -- $cargo_test --test monitoring -- --include-ignored
     step stores tests/projections/all.sh
 

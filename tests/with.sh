@@ -27,6 +27,11 @@ while [[ $1 != -- ]]; do
         prometheus) provide BIZRA_PROMETHEUS tests/monitoring/prometheus.sh ;;
         prometheus-kubernetes) provide BIZRA_PROMETHEUS tests/monitoring/go.sh prometheus ;;
         alertmanager | jaeger) provide "BIZRA_${1^^}" tests/monitoring/go.sh "$1" ;;
+        nodejs)
+            provide BIZRA_NODEJS tests/nodejs.sh
+            export PATH=$BIZRA_NODEJS:$PATH
+            ;;
+        python) provide BIZRA_PYTHON_PATH sdk/python/test.sh environment ;;
         browser) "$root/scripts/packages.sh" "$root/tests/packages-all.txt" ;;
         oldest-kubernetes)
             provide BIZRA_KUBERNETES tools/cluster/oldest.sh

@@ -1,0 +1,114 @@
+"""Decodes the block headers, certificates and epoch links of docs/wire-format.md. Invalid input raises `ValueError`."""
+
+from dataclasses import dataclass
+
+from ._encoding import Reader, sha256, u64
+
+COUNT_MAX = 128
+_FINALIZE = 4
+
+
+@dataclass(frozen=True)
+class Block:
+    epoch: int
+    parent: bytes
+    checkpoint: int
+    receipts_root: bytes
+    # Set only in the last block of an epoch.
+    next_validators: bytes | None
+    hash: bytes
+
+
+@dataclass(frozen=True)
+class Vote:
+    epoch: int
+    kind: int
+    block_hash: bytes
+    encoded: bytes
+
+    def finalizes(self, block: Block) -> bool:
+        return (self.kind, self.epoch, self.block_hash) == (_FINALIZE, block.epoch, block.hash)
+
+    def message(self, domain: bytes) -> bytes:
+        return b"bizra/v1/vote\0" + domain + self.encoded
+
+
+@dataclass(frozen=True)
+class Certificate:
+    vote: Vote
+    # Pairs of a validator's index and its signature.
+    signatures: list[tuple[int, bytes]]
+
+
+@dataclass(frozen=True)
+class Link:
+    block: Block
+    certificate: Certificate
+    # Pairs of a key and its power.
+    members: list[tuple[bytes, int]]
+    members_hash: bytes
+
+
+def decode_headers(encoded: bytes) -> tuple[list[Block], Certificate]:
+    reader = _open(encoded)
+    blocks = [_block(reader) for _ in range(_count(reader, minimum=1))]
+    certificate = _certificate(reader)
+    reader.finish()
+    return blocks, certificate
+
+
+def decode_link(encoded: bytes) -> Link:
+    reader = _open(encoded)
+    block, certificate = _block(reader), _certificate(reader)
+    members = [reader.take(42) for _ in range(_count(reader, minimum=1))]
+    reader.finish()
+    if block.epoch + 1 == 2**64:
+        raise ValueError("the link's epoch has no successor")
+    members_hash = sha256(b"bizra/v1/validators\0", u64(block.epoch + 1), u64(len(members)), *members)
+    powers = [(member[:32], int.from_bytes(member[32:40], "big")) for member in members]
+    return Link(block, certificate, powers, members_hash)
+
+
+def _open(encoded: bytes) -> Reader:
+    reader = Reader(encoded)
+    if (version := reader.integer(1)) != 1:
+        raise ValueError(f"encoding version {version} is not supported")
+    return reader
+
+
+def _count(reader: Reader, minimum: int) -> int:
+    if not minimum <= (count := reader.integer(2)) <= COUNT_MAX:
+        raise ValueError(f"a count must be between {minimum} and {COUNT_MAX}, not {count}")
+    return count
+
+
+def _vote(reader: Reader) -> Vote:
+    start = reader.offset
+    epoch, _view, kind, block_hash = reader.integer(8), reader.take(8), reader.integer(1), reader.take(32)
+    if not 1 <= kind <= _FINALIZE:
+        raise ValueError(f"vote kind {kind} is unknown")
+    return Vote(epoch, kind, block_hash, reader.since(start))
+
+
+def _certificate(reader: Reader) -> Certificate:
+    vote = _vote(reader)
+    return Certificate(vote, [(reader.integer(2), reader.take(64)) for _ in range(_count(reader, minimum=0))])
+
+
+def _block(reader: Reader) -> Block:
+    start = reader.offset
+    epoch, _height, parent = reader.integer(8), reader.take(8), reader.take(32)
+    reader.take(8 + 2 + 4 + 8)  # view, proposer, version and time
+    checkpoint, _state, receipts_root = reader.integer(8), reader.take(32), reader.take(32)
+    if (boundary := reader.integer(1)) > 1:
+        raise ValueError(f"the boundary flag must be 0 or 1, not {boundary}")
+    next_validators = reader.take(32 + 32 + 4)[:32] if boundary else None
+    hashed = [b"bizra/v1/block\0", reader.since(start)]
+    batches = reader.integer(2)
+    hashed += [u64(batches), reader.take(32 * batches)]
+    reports = reader.integer(1)
+    hashed.append(u64(reports))
+    for _ in range(2 * reports):
+        vote, signer, signature = _vote(reader), reader.take(2), reader.take(64)
+        hashed += [signer, vote.encoded, signature]
+    return Block(epoch, parent, checkpoint, receipts_root, next_validators, sha256(*hashed))

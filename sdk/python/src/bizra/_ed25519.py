@@ -1,0 +1,82 @@
+"""Ed25519 verification by the rules of ZIP-215.
+
+The curve arithmetic does not run in constant time. It must only ever see public values.
+"""
+
+import hashlib
+
+from cryptography.exceptions import InvalidSignature
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
+
+# Projective coordinates (X, Y, Z) of the point (X/Z, Y/Z) on the curve -x² + y² = 1 + D·x²·y².
+_Point = tuple[int, int, int]
+
+_P = 2**255 - 19
+_D = -121665 * pow(121666, -1, _P) % _P
+_ORDER = 2**252 + 27742317777372353535851937790883648493
+_SQRT_MINUS_ONE = pow(2, (_P - 1) // 4, _P)
+_BASE = b"\x58" + b"\x66" * 31
+
+
+def verify(public_key: bytes, message: bytes, signature: bytes) -> bool:
+    """Returns whether a node accepts the signature."""
+    if len(public_key) != 32 or len(signature) != 64:
+        return False
+    try:
+        # OpenSSL is much faster, and ZIP-215 accepts every signature that it accepts.
+        Ed25519PublicKey.from_public_bytes(public_key).verify(signature, message)
+    except (InvalidSignature, ValueError):
+        return verify_cofactored(public_key, message, signature)
+    return True
+
+
+def verify_cofactored(public_key: bytes, message: bytes, signature: bytes) -> bool:
+    """Checks that 8·(R + k·A - S·B) is the identity."""
+    a, r, base = _decode(public_key), _decode(signature[:32]), _decode(_BASE)
+    s = int.from_bytes(signature[32:], "little")
+    if a is None or r is None or base is None or s >= _ORDER:
+        return False
+    k = int.from_bytes(hashlib.sha512(signature[:32] + public_key + message).digest(), "little") % _ORDER
+    return _has_small_order(_add(_add(r, _multiply(k, a)), _multiply(_ORDER - s, base)))
+
+
+def is_safe_key(public_key: bytes) -> bool:
+    """Returns false if no key can sign for this public key, or if anyone can."""
+    point = _decode(public_key)
+    return point is not None and not _has_small_order(point)
+
+
+def _decode(encoded: bytes) -> _Point | None:
+    """Decodes a point. As ZIP-215 requires, y may exceed the modulus, and x may be a negative zero."""
+    sign, y = divmod(int.from_bytes(encoded, "little"), 2**255)
+    square = (y * y - 1) * pow(_D * y * y + 1, -1, _P) % _P
+    root = pow(square, (_P + 3) // 8, _P)
+    for x in (root, root * _SQRT_MINUS_ONE % _P):
+        if x * x % _P == square:
+            return (x if x % 2 == sign else -x % _P, y % _P, 1)
+    return None
+
+
+def _add(left: _Point, right: _Point) -> _Point:
+    """The Edwards addition law over a common denominator. It is complete, so it also doubles."""
+    (x1, y1, z1), (x2, y2, z2) = left, right
+    xx, yy, zz = x1 * x2 % _P, y1 * y2 % _P, z1 * z2 % _P
+    cross = _D * xx * yy % _P
+    x_denominator, y_denominator = (zz * zz + cross) % _P, (zz * zz - cross) % _P
+    x = zz * (x1 * y2 + y1 * x2) * y_denominator
+    y = zz * (yy + xx) * x_denominator
+    return (x % _P, y % _P, x_denominator * y_denominator % _P)
+
+
+def _multiply(scalar: int, point: _Point) -> _Point:
+    result = (0, 1, 1)
+    for bit in f"{scalar:b}":
+        result = _add(result, result)
+        if bit == "1":
+            result = _add(result, point)
+    return result
+
+
+def _has_small_order(point: _Point) -> bool:
+    x, y, z = _multiply(8, point)
+    return x == 0 and y == z

@@ -1,0 +1,210 @@
+"""HTTP requests with deadlines over a pool of kept-alive connections. Every failure is a `RequestError`."""
+
+import http.client
+import io
+import os
+import re
+import socket
+import ssl
+import threading
+import time
+from collections.abc import Callable, Generator, Iterator
+from contextlib import contextmanager
+from email.utils import mktime_tz, parsedate_tz
+from typing import Any
+from urllib.parse import urlsplit
+
+from ._encoding import as_text, parse_json
+from .errors import RequestError
+
+RESPONSE_MAX_BYTES = 4 * 2**20
+_IDLE_CONNECTIONS_MAX = 16
+# Nodes send a heartbeat after 10 idle seconds.
+_STREAM_SILENCE_SECONDS = 30
+_RETRY_AFTER_MAX_SECONDS = 3600
+
+
+class _DeadlineReader(io.RawIOBase):
+    """Reads from a socket until a deadline. A socket's own timeout starts again with every byte."""
+
+    def __init__(self, sock: socket.socket, deadline: float) -> None:
+        self.deadline = deadline
+        self._socket = sock
+        self._file = sock.makefile("rb", buffering=0)
+
+    def makefile(self, _mode: str) -> io.BufferedIOBase:
+        """Lets `HTTPResponse` use this object in place of the socket."""
+        return io.BufferedReader(self)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int | None:
+        self._socket.settimeout(_remaining(self.deadline))
+        return self._file.readinto(buffer)
+
+    def close(self) -> None:
+        self._file.close()
+        super().close()
+
+
+class Transport:
+    """Sends requests to one base URL. It is thread-safe."""
+
+    def __init__(
+        self, url: str, token: str | Callable[[], str] | None, ca_file: str | os.PathLike[str] | None, timeout: float
+    ) -> None:
+        parts = urlsplit(url)
+        if parts.scheme not in ("http", "https") or not parts.hostname or parts.username or parts.query:
+            raise ValueError("the URL must have the form http://HOST:PORT or https://HOST:PORT, with an optional path")
+        if ca_file is not None and parts.scheme != "https":
+            raise ValueError("ca_file needs an https URL")
+        self._tls = ssl.create_default_context(cafile=ca_file) if parts.scheme == "https" else None
+        self._host, self._port = parts.hostname, parts.port or (443 if self._tls else 80)
+        self._base_path = parts.path.rstrip("/")
+        self._token = token
+        self._timeout = timeout
+        self._lock = threading.Lock()
+        self._idle: list[http.client.HTTPConnection] = []
+
+    def request(self, path: str, body: bytes | None = None, wait: float = 0) -> Any:
+        """Sends a GET, or a POST of `body`, and returns the JSON response. `wait` extends the deadline."""
+        headers = self._authorization() | ({} if body is None else {"Content-Type": "application/json"})
+        deadline = time.monotonic() + self._timeout + wait
+        with self._lock:
+            idle = self._idle.pop() if self._idle else None
+        with self._translate_errors():
+            if idle is not None:
+                try:
+                    return self._exchange(idle, path, headers, body, deadline)
+                except (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError):
+                    pass  # The server may have closed the idle connection. Every request is safe to repeat.
+            return self._exchange(self._connection(), path, headers, body, deadline)
+
+    def stream(self, path: str, headers: dict[str, str]) -> Generator[bytes, None, None]:
+        """Yields a response in pieces as they arrive, over a connection of its own."""
+        headers = self._authorization() | headers
+        connection = self._connection()
+        try:
+            with self._translate_errors():
+                response, reader = self._send(connection, path, headers, None, time.monotonic() + self._timeout)
+                with response:
+                    if response.status != 200:
+                        raise _rejection(response, response.read(RESPONSE_MAX_BYTES))
+                    if response.headers.get_content_type() != "text/event-stream":
+                        raise bad_response("it is not an event stream")
+                    while True:
+                        reader.deadline = time.monotonic() + _STREAM_SILENCE_SECONDS
+                        if not (piece := response.read1(65536)):
+                            return
+                        yield piece
+        finally:
+            connection.close()
+
+    def close(self) -> None:
+        with self._lock:
+            while self._idle:
+                self._idle.pop().close()
+
+    def _authorization(self) -> dict[str, str]:
+        token = ((self._token() if callable(self._token) else self._token) or "").strip()
+        # The HTTP library would quote an invalid token in its error message.
+        if not re.fullmatch("[!-~]*", token):
+            raise ValueError("a token must consist of printable ASCII characters, without spaces")
+        return {"Authorization": f"Bearer {token}"} if token else {}
+
+    def _connection(self) -> http.client.HTTPConnection:
+        if self._tls:
+            return http.client.HTTPSConnection(self._host, self._port, context=self._tls)
+        return http.client.HTTPConnection(self._host, self._port)
+
+    def _send(
+        self,
+        connection: http.client.HTTPConnection,
+        path: str,
+        headers: dict[str, str],
+        body: bytes | None,
+        deadline: float,
+    ) -> tuple[http.client.HTTPResponse, _DeadlineReader]:
+        if connection.sock is None:
+            connection.timeout = _remaining(deadline)
+            connection.connect()
+        connection.sock.settimeout(_remaining(deadline))
+        connection.request("GET" if body is None else "POST", self._base_path + path, body, headers)
+        reader = _DeadlineReader(connection.sock, deadline)
+        connection.response_class = lambda _socket, method: http.client.HTTPResponse(reader, method=method)  # type: ignore[assignment, arg-type]
+        return connection.getresponse(), reader
+
+    def _exchange(
+        self,
+        connection: http.client.HTTPConnection,
+        path: str,
+        headers: dict[str, str],
+        body: bytes | None,
+        deadline: float,
+    ) -> Any:
+        try:
+            response, _ = self._send(connection, path, headers, body, deadline)
+            with response:
+                content = response.read(RESPONSE_MAX_BYTES + 1)
+                if len(content) > RESPONSE_MAX_BYTES:
+                    raise bad_response("it is too large")
+                if response.length:
+                    raise http.client.IncompleteRead(content, response.length)
+        except BaseException:
+            connection.close()
+            raise
+        with self._lock:
+            if len(self._idle) < _IDLE_CONNECTIONS_MAX and not response.will_close:
+                self._idle.append(connection)
+            else:
+                connection.close()
+        if not 200 <= response.status < 300:
+            raise _rejection(response, content)
+        try:
+            return parse_json(content)
+        except ValueError as error:
+            raise bad_response("it is not JSON") from error
+
+    @contextmanager
+    def _translate_errors(self) -> Iterator[None]:
+        server = f"{self._host}:{self._port}"
+        try:
+            yield
+        except ssl.SSLCertVerificationError as error:
+            detail = f"{server}: {error.verify_message}; for a private CA, set ca_file"
+            raise RequestError("UntrustedCertificate", detail) from error
+        except (OSError, http.client.HTTPException) as error:
+            raise RequestError("NoResponse", f"{server}: {error!r:.200}", transient=True) from error
+
+
+def bad_response(detail: str) -> RequestError:
+    return RequestError("BadResponse", f"the response is not from a BIZRA REST API: {detail}", transient=True)
+
+
+def problem_error(status: int, content: bytes, retry_after: float = 0) -> RequestError:
+    """Converts a problem document, or any other error page of a proxy."""
+    transient = status in (408, 412, 429) or status >= 500
+    try:
+        problem = parse_json(content)
+        reason, detail = as_text(problem["title"]), as_text(problem["detail"])
+        transient = transient or problem.get("retry") is True
+    except (ValueError, KeyError, TypeError):
+        reason, detail = "HttpError", f"status {status}: {content[:200].decode(errors='replace')!r}"
+    return RequestError(reason, detail, status, transient, retry_after)
+
+
+def _rejection(response: http.client.HTTPResponse, content: bytes) -> RequestError:
+    header = response.headers.get("Retry-After", "").strip()
+    seconds = 0.0
+    if re.fullmatch("[0-9]+", header):
+        seconds = float(header)
+    elif (date := parsedate_tz(header)) and date[0] <= 9999:
+        seconds = max(0, mktime_tz(date) - time.time())
+    return problem_error(response.status, content, min(seconds, _RETRY_AFTER_MAX_SECONDS))
+
+
+def _remaining(deadline: float) -> float:
+    if (seconds := deadline - time.monotonic()) <= 0:
+        raise TimeoutError("timed out")
+    return seconds

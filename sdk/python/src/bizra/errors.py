@@ -1,0 +1,75 @@
+"""The SDK's exceptions. An argument of the wrong type or range raises `TypeError` or `ValueError` instead."""
+
+
+class BizraError(Exception):
+    """The base class of the SDK's exceptions."""
+
+
+class AddressError(BizraError, ValueError):
+    """The text is not an address, or the address cannot receive a payment."""
+
+
+class SignerError(BizraError):
+    """A key cannot be read, or a signer failed or returned an invalid signature."""
+
+
+class JournalError(BizraError):
+    """The journal cannot be read or written, is damaged, or belongs to another account or chain."""
+
+
+class PaymentConflict(BizraError, ValueError):
+    """The ID belongs to a payment with another recipient, amount or memo."""
+
+
+class _ReasonedError(BizraError):
+    """An error with a stable CamelCase `reason` for programs, and a `detail` for people."""
+
+    def __init__(self, reason: str, detail: str) -> None:
+        super().__init__(reason, detail)
+        self.reason = reason
+        self.detail = detail
+
+    def __str__(self) -> str:
+        return f"{self.reason}: {self.detail}"
+
+
+class DecodeError(_ReasonedError, ValueError):
+    """The bytes are not a valid encoding."""
+
+
+class InvalidReceipt(_ReasonedError):
+    """An offline receipt does not prove its transaction. `reason` names the first check that failed."""
+
+
+class RequestError(_ReasonedError):
+    """A request failed. `status` is None without an HTTP error status, and `retry_after` is in seconds.
+
+    If `transient` is set, the same request may succeed later.
+    """
+
+    def __init__(
+        self, reason: str, detail: str, status: int | None = None, transient: bool = False, retry_after: float = 0
+    ) -> None:
+        super().__init__(reason, detail)
+        self.status = status
+        self.transient = transient
+        self.retry_after = retry_after
+
+
+class NotApplied(_ReasonedError):
+    """The payment was not applied and never will be.
+
+    Unless nothing was signed, this rests on the word of the node that responded.
+    """
+
+
+class OutcomeUnknown(_ReasonedError):
+    """The payment may have been applied, or may be applied later. Call `pay` again with this `id`."""
+
+    def __init__(self, reason: str, detail: str, id: str) -> None:
+        super().__init__(reason, detail)
+        self.args = (reason, detail, id)
+        self.id = id
+
+    def __str__(self) -> str:
+        return f"{super().__str__()}; the payment may be applied, so repeat it only with id={self.id!r}"

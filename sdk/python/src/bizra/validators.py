@@ -1,0 +1,99 @@
+"""The validator list that a receipt verifier trusts, and how epoch links advance it."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
+
+from . import _ed25519
+from ._consensus import COUNT_MAX, Link, decode_link
+from ._encoding import as_bytes, as_decimal, as_integer, as_list, as_object, as_text, parse_json, sha256
+from .errors import DecodeError, InvalidReceipt
+
+
+@dataclass(frozen=True)
+class ValidatorList:
+    """The validators of one epoch. `powers` maps each consensus key to its voting power, in index order."""
+
+    chain_id: str
+    genesis_hash: bytes
+    domain: bytes
+    epoch: int
+    powers: Mapping[bytes, int]
+
+    @classmethod
+    def from_genesis(cls, genesis: bytes) -> "ValidatorList":
+        """Derives the list of epoch 0 from the exact bytes of the genesis file."""
+        genesis_hash = sha256(genesis)
+        try:
+            fields = parse_json(genesis)
+            _check_version(fields)
+            return cls(as_text(fields["chainId"]), genesis_hash, genesis_hash, 0, _read_powers(fields["validators"]))
+        except (ValueError, KeyError, TypeError) as error:
+            raise DecodeError("Malformed", f"this is not a genesis file: {error!r}") from error
+
+    @classmethod
+    def from_json(cls, document: str | bytes) -> "ValidatorList":
+        """Reads the content of a validator list file."""
+        try:
+            names = ("version", "chainId", "genesisHash", "domain", "epoch", "validators")
+            fields = as_object(parse_json(document), *names)
+            _check_version(fields)
+            members = [as_object(member, "publicKey", "power") for member in as_list(fields["validators"])]
+            genesis_hash, domain = as_bytes(fields["genesisHash"], 32), as_bytes(fields["domain"], 32)
+            epoch = as_integer(fields["epoch"])
+            return cls(as_text(fields["chainId"]), genesis_hash, domain, epoch, _read_powers(members))
+        except ValueError as error:
+            raise DecodeError("Malformed", f"this is not a validator list: {error}") from error
+
+    def is_quorum(self, keys: Iterable[bytes]) -> bool:
+        """Returns whether the keys have more than two thirds of the power."""
+        return 3 * sum(self.powers.get(key, 0) for key in set(keys)) > 2 * sum(self.powers.values())
+
+    def advance(self, links: str | Iterable[str], epoch: int) -> "ValidatorList":
+        """Follows a link archive, given as its text or its lines, up to `epoch` or the end of the archive."""
+        current = self
+        for number, line in enumerate(links.split("\n") if isinstance(links, str) else links, start=1):
+            if current.epoch >= epoch:
+                break
+            if not (digits := line.removeprefix("\ufeff").strip()):
+                continue
+            try:
+                link = decode_link(as_bytes(digits.lower()))
+                if link.block.epoch >= current.epoch:
+                    current = current._follow(link)
+            except ValueError as error:
+                raise InvalidReceipt("InvalidLink", f"line {number} of the link archive: {error}") from error
+        return current
+
+    def _follow(self, link: Link) -> "ValidatorList":
+        vote, signatures, keys = link.certificate.vote, link.certificate.signatures, list(self.powers)
+        if link.block.epoch != self.epoch:
+            raise ValueError(f"the link of epoch {self.epoch} is missing")
+        if link.block.next_validators != link.members_hash:
+            raise ValueError("the block does not commit to these members")
+        if not vote.finalizes(link.block):
+            raise ValueError("the certificate does not finalize the block")
+        indices = [index for index, _ in signatures]
+        if indices != sorted(set(indices)) or any(index >= len(keys) for index in indices):
+            raise ValueError("the signers are not ascending indices of the validator list")
+        message = vote.message(self.domain)
+        if not all(_ed25519.verify(keys[index], message, signature) for index, signature in signatures):
+            raise ValueError("a signature is invalid")
+        if not self.is_quorum(keys[index] for index in indices):
+            raise ValueError("the signers do not have more than two thirds of the power")
+        return replace(self, epoch=self.epoch + 1, powers=_powers(link.members))
+
+
+def _check_version(fields: Mapping[str, object]) -> None:
+    if as_integer(fields["version"]) != 1:
+        raise ValueError(f"version {fields['version']} is not supported")
+
+
+def _read_powers(members: object) -> dict[bytes, int]:
+    return _powers([(as_bytes(member["publicKey"], 32), as_decimal(member["power"])) for member in as_list(members)])
+
+
+def _powers(members: list[tuple[bytes, int]]) -> dict[bytes, int]:
+    powers = dict(members)
+    if not 1 <= len(members) <= COUNT_MAX or len(powers) != len(members) or 0 in powers.values():
+        raise ValueError(f"there must be 1 to {COUNT_MAX} validators, with distinct keys and positive powers")
+    return powers

@@ -1,0 +1,103 @@
+"""Installation, the manual's programs, the example and a killed client, as a user runs them."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+pytestmark = pytest.mark.slow
+PACKAGE = Path(__file__).parents[1]
+ROOT = PACKAGE.parents[1]
+SOFTHSM = "/usr/lib/softhsm/libsofthsm2.so"
+
+
+def run(*command, **options):
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, **options).stdout
+
+
+def manual_program(heading):
+    section = (ROOT / "docs/sdk-python.md").read_text().split(f"## {heading}\n")[1]
+    return re.search("```python\n(.*?)```", section, re.DOTALL)[1]
+
+
+@pytest.mark.parametrize("source", ["wheel", "git"])
+def test_the_quick_start_pays_from_an_installed_package(source, devnet, client, key_file, tmp_path):
+    env = {name: value for name, value in os.environ.items() if not name.startswith(("PYTHONPATH", "GIT_"))}
+    python, repository = tmp_path / "venv/bin/python", tmp_path / "repository"
+    run(sys.executable, "-m", "venv", tmp_path / "venv", env=env)
+    shutil.copytree(PACKAGE, repository / "sdk/python")
+    if source == "wheel":
+        run(python, "-m", "pip", "wheel", "--no-deps", "--wheel-dir", tmp_path, repository / "sdk/python", env=env)
+        [target] = tmp_path.glob("bizra_sdk-*.whl")
+    else:
+        git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false"]
+        for arguments in (["init"], ["add", "."], ["commit", "--message", "test"]):
+            run(*git, *arguments, cwd=repository, env=env)
+        target = f"git+{repository.as_uri()}#subdirectory=sdk/python"
+    pins = re.findall(r"^\w[^\\\n]*", (PACKAGE / "requirements/test.txt").read_text(), re.MULTILINE)
+    (tmp_path / "pins.txt").write_text("\n".join(pins))
+    run(python, "-m", "pip", "install", "--constraint", tmp_path / "pins.txt", target, env=env)
+    assert list(tmp_path.glob("venv/lib/*/site-packages/bizra/py.typed"))
+
+    program = manual_program("Quick start")
+    assert len([line for line in program.splitlines() if line]) <= 10
+    (tmp_path / "devnet").mkdir()
+    key_file.rename(tmp_path / "devnet/account.key")
+    recipient = re.search(r"bizra1\w+", program)[0]
+    before = client.account(recipient).balance
+    for _ in range(2):
+        assert "height" in run(python, "-c", program, cwd=tmp_path, env=env | {"BIZRA_URL": devnet.url})
+    assert client.account(recipient).balance == before + 250
+
+
+def test_a_non_extractable_key_in_softhsm_signs_a_payment(client, faucet, recipient, tmp_path, monkeypatch):
+    import pkcs11
+    from bizra import Wallet
+    from pkcs11 import Attribute
+
+    (tmp_path / "softhsm2.conf").write_text(f"directories.tokendir = {tmp_path}\n")
+    monkeypatch.setenv("SOFTHSM2_CONF", str(tmp_path / "softhsm2.conf"))
+    monkeypatch.setenv("HSM_PIN", "1234")
+    run(*["softhsm2-util", "--init-token", "--free", "--label", "payments", "--pin", "1234", "--so-pin", "5678"])
+    with pkcs11.lib(SOFTHSM).get_token(token_label="payments").open(rw=True, user_pin="1234") as session:
+        ed25519 = {Attribute.EC_PARAMS: bytes.fromhex("06032b6570")}  # the OID 1.3.101.112
+        session.create_domain_parameters(pkcs11.KeyType.EC_EDWARDS, ed25519, local=True).generate_keypair(
+            mechanism=pkcs11.Mechanism.EC_EDWARDS_KEY_PAIR_GEN,
+            label="treasury",
+            store=True,
+            private_template={Attribute.SENSITIVE: True, Attribute.EXTRACTABLE: False},
+        )
+    names = {}
+    exec(manual_program("Signers"), names)  # noqa: S102
+    with names["session"], Wallet(client, names["signer"]) as wallet:
+        assert names["private_key"][Attribute.NEVER_EXTRACTABLE]
+        with pytest.raises(pkcs11.AttributeSensitive):
+            names["private_key"][Attribute.VALUE]
+        faucet.pay(wallet.address, 100)
+        wallet.pay(recipient, 5)
+    assert client.account(recipient).balance == 5
+
+
+def test_the_notary_example_detects_a_changed_document(devnet, key_file, tmp_path):
+    notary, document = [sys.executable, ROOT / "examples/notary/notary.py"], tmp_path / "contract.txt"
+    verify = [*notary, "verify", document, devnet.directory / "genesis.json"]
+    document.write_text("Pay 100.")
+    run(*notary, "notarize", document, key_file, devnet.url)
+    assert "notarized" in run(*verify)
+    document.write_text("Pay 900.")
+    result = subprocess.run(verify, check=False, capture_output=True, text=True)
+    assert (result.returncode, "this document" in result.stderr) == (1, True)
+
+
+def test_a_killed_payer_pays_each_of_1000_payments_once(devnet, client, key_file, recipient, journal):
+    command = [sys.executable, PACKAGE / "tests/payer.py", devnet.url, key_file, str(recipient), "1000", journal]
+    for lines in (1, 400):
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as payer:
+            assert all(payer.stdout.readline() for _ in range(lines))
+            payer.kill()
+    assert sorted(map(int, run(*command).split())) == list(range(1, 1001))
+    assert client.account(recipient).balance == sum(range(1, 1001))

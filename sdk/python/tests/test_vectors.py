@@ -1,0 +1,81 @@
+"""The SDK agrees with every case in sdk/vectors.json."""
+
+import json
+from pathlib import Path
+
+import bizra
+import pytest
+from bizra import Address, Signer, Transaction, Transfer, ValidatorList, _ed25519, _proof
+
+VECTORS = json.loads((Path(__file__).parents[2] / "vectors.json").read_bytes())
+
+
+def cases(key, validity=None):
+    selected = VECTORS[key][validity] if validity else VECTORS[key]
+    assert selected
+    return pytest.mark.parametrize("case", selected, ids=lambda case: case["name"])
+
+
+def verify(case):
+    if case.get("genesis"):
+        validators = ValidatorList.from_genesis(case["genesis"].encode())
+    else:
+        validators = ValidatorList.from_json(json.dumps(case["validators"]))
+    return bizra.verify_receipt(json.dumps(case["receipt"]), validators, case["links"])
+
+
+@cases("addresses", "valid")
+def test_valid_address(case):
+    address = Address.parse(case["text"])
+    assert (address.hex(), str(address)) == (case["hex"], case["bech32m"])
+
+
+@cases("addresses", "invalid")
+def test_invalid_address(case):
+    with pytest.raises(bizra.AddressError):
+        Address.parse(case["text"])
+
+
+@cases("signatures")
+@pytest.mark.parametrize("check", [_ed25519.verify, _ed25519.verify_cofactored])
+def test_signature(case, check):
+    assert check(*(bytes.fromhex(case[name]) for name in ("publicKey", "message", "signature"))) == case["valid"]
+
+
+@cases("transfers")
+def test_transfer(case):
+    transfer = Transfer(case["recipient"], int(case["amount"]), bytes.fromhex(case["memo"]))
+    terms = {"nonce": int(case["nonce"]), "fee": int(case["fee"]), "expiry_height": int(case["expiryHeight"])}
+    signed = transfer.sign(Signer.from_secret_key(bytes.fromhex(case["secretKey"])), chain_id=case["chainId"], **terms)
+    assert (signed.message.hex(), signed.encoded.hex(), signed.id) == (case["message"], case["transaction"], case["id"])
+    assert signed.body == transfer
+
+
+@cases("transactions", "valid")
+def test_valid_transaction(case):
+    t = Transaction.decode(bytes.fromhex(case["transaction"]))
+    found = [t.id, t.kind.name, t.chain_id, t.sender.hex(), str(t.nonce), str(t.fee), str(t.expiry_height)]
+    assert found == [case[name] for name in ("id", "kind", "chainId", "sender", "nonce", "fee", "expiryHeight")]
+
+
+@cases("transactions", "invalid")
+def test_invalid_transaction(case):
+    with pytest.raises(bizra.DecodeError, match=f"^{case['reason']}:"):
+        Transaction.decode(bytes.fromhex(case["transaction"]))
+
+
+@cases("receipts", "valid")
+def test_valid_receipt(case):
+    proven = verify(case)
+    expected = (case["id"], int(case["height"]), int(case["index"]), case["failure"])
+    assert (proven.transaction.id, proven.height, proven.index, proven.failure) == expected
+
+
+@cases("receipts", "invalid")
+def test_invalid_receipt(case):
+    with pytest.raises(bizra.InvalidReceipt, match=f"^{case['reason']}:"):
+        verify(case)
+
+
+def test_failure_names():
+    assert list(_proof.FAILURES) == VECTORS["failures"]

@@ -1,0 +1,181 @@
+"""A wallet pays exactly once on a real devnet, whatever happens to its requests."""
+
+import asyncio
+import itertools
+import json
+import threading
+
+import bizra
+import pytest
+from bizra import Client, NotApplied, OutcomeUnknown, Signer, Transaction, Transfer, Wallet
+from conftest import FUNDS
+from proxy import Request, problem
+
+
+def entries(journal):
+    lines = map(json.loads, journal.read_text().splitlines())
+    return [(e["id"], Transaction.decode(bytes.fromhex(e["transaction"])).nonce, e.get("cancels")) for e in lines]
+
+
+def write_entry(journal, id, transaction):
+    with journal.open("a") as file:
+        print(json.dumps({"id": id, "transaction": transaction.encoded.hex()}), file=file)
+
+
+@pytest.fixture
+def sign(client, signer, recipient):
+    terms = {"chain_id": client.chain().chain_id, "nonce": 0, "fee": 1, "expiry_height": 50_000}
+    return lambda amount, **changes: Transfer(recipient, amount).sign(signer, **terms | changes)
+
+
+def test_concurrent_payments_arrive_once_although_responses_are_lost(wallet, proxy, client, recipient, journal):
+    count = itertools.count(1)
+
+    def lose_some(request):
+        response = request.forward()
+        return None if next(count) % 7 == 0 else response
+
+    async def pay_all():
+        payments = [wallet.pay_async(recipient, i, id=str(i)) for i in [*range(1, 41)] * 2]
+        return await asyncio.gather(*map(asyncio.wrap_future, payments))
+
+    proxy.rule = lose_some
+    assert len(set(asyncio.run(pay_all()))) == len(entries(journal)) == 40
+    assert client.account(recipient).balance == sum(range(1, 41))
+
+
+def test_a_refused_payment_signs_nothing(wallet, recipient, journal):
+    with pytest.raises(NotApplied, match="^InsufficientBalance"):
+        wallet.pay(recipient, FUNDS)
+    for unusable in ["00" * 32, "02" + "00" * 31]:
+        with pytest.raises(bizra.AddressError):
+            wallet.pay(unusable, 1)
+    assert entries(journal) == []
+
+
+def test_a_failed_signer_or_journal_consumes_no_nonce(client, signer, recipient):
+    class FlakyJournal(list):
+        def load(self):
+            return []
+
+        def append(self, entry):
+            if entry.id == "full":
+                raise OSError("no space")
+
+    signatures = iter([bytes, signer.sign, signer.sign])
+    with Wallet(client, Signer(signer.address, lambda m: next(signatures)(m)), journal=FlakyJournal()) as wallet:
+        with pytest.raises(NotApplied, match="^SignerFailed"):
+            wallet.pay(recipient, 1)
+        with pytest.raises(bizra.JournalError):
+            wallet.pay(recipient, 2, id="full")
+        wallet.pay(recipient, 4)
+    assert (client.account(signer.address).nonce, client.account(recipient).balance) == (1, 4)
+
+
+def test_a_restart_finishes_the_journal_without_paying_twice(client, signer, recipient, journal, sign):
+    with Wallet(client, signer, journal=journal) as wallet:
+        receipt = wallet.pay(recipient, 1, id="paid")
+    write_entry(journal, "unsent", sign(2, nonce=1))
+    journal.write_text(journal.read_text() + '{"id": "torn", "transac')
+    with Wallet(client, signer, journal=journal) as wallet:
+        assert wallet.pay(recipient, 1, id="paid") == receipt
+        with pytest.raises(bizra.PaymentConflict):
+            wallet.pay(recipient, 9, id="paid")
+        wallet.pay(recipient, 4, id="torn")
+    assert entries(journal) == [("paid", 0, None), ("unsent", 1, None), ("torn", 2, None)]
+    assert client.account(recipient).balance == 7
+
+
+def test_a_journal_of_another_sender_or_chain_is_rejected(client, signer, recipient, journal, sign):
+    write_entry(journal, "a", sign(1, chain_id="other"))
+    with pytest.raises(bizra.JournalError, match="another sender"):
+        Wallet(client, Signer.from_secret_key(bytes(32)), journal=journal)
+    with Wallet(client, signer, journal=journal) as wallet, pytest.raises(bizra.JournalError, match="not for chain"):
+        wallet.pay(recipient, 1)
+
+
+@pytest.mark.parametrize("terms", [{"expiry_height": 1}, {"expiry_height": 2**40}, {"fee": 0}])
+def test_outdated_terms_are_signed_again_with_the_same_nonce(client, signer, recipient, journal, sign, terms):
+    write_entry(journal, "a", sign(5, **terms))
+    with Wallet(client, signer, journal=journal) as wallet:
+        wallet.pay(recipient, 5, id="a")
+    assert entries(journal) == [("a", 0, None)] * 2
+    assert client.account(recipient).balance == 5
+
+
+@pytest.mark.parametrize("reason", ["Expired", "InsufficientBalance"])
+def test_a_version_that_was_applied_despite_its_rejection_counts(wallet, proxy, client, recipient, reason):
+    submitted = []
+
+    def lie_once(request):
+        response = request.forward()
+        if request.transaction and not submitted and response.status == 202:
+            submitted.append(client.wait_for_receipt(request.transaction.id))
+            return problem(400, reason)
+        return response
+
+    proxy.rule = lie_once
+    assert wallet.pay(recipient, 5) == submitted[0]
+    assert client.account(recipient).balance == 5
+
+
+def test_a_rejected_payment_is_cancelled_and_blocks_no_later_one(wallet, client, signer, recipient, journal):
+    rejected, later = wallet.pay_async(recipient, 1, fee=0, id="a"), wallet.pay_async(recipient, 2, id="b")
+    later.result()
+    assert (type(rejected.exception()), rejected.exception().reason) == (NotApplied, "FeeTooLow")
+    assert ("a", 0, "FeeTooLow") in entries(journal)
+    wallet.close()
+    with Wallet(client, signer, journal=journal) as restarted, pytest.raises(NotApplied, match="^FeeTooLow"):
+        restarted.pay(recipient, 1, fee=0, id="a")
+    assert client.account(recipient).balance == 2
+
+
+@pytest.mark.parametrize("status, reason", [(409, "UnknownSender"), (401, "Unauthorized"), (410, "Pruned")])
+def test_an_unknown_outcome_is_resolved_by_paying_with_its_id(wallet, proxy, client, recipient, status, reason):
+    proxy.reject(status, reason)
+    with pytest.raises(OutcomeUnknown, match=f"^{reason}") as unknown:
+        wallet.pay(recipient, 5)
+    proxy.rule = Request.forward
+    wallet.pay(recipient, 5, id=unknown.value.id)
+    assert client.account(recipient).balance == 5
+
+
+def test_a_timeout_leaves_the_outcome_unknown(wallet, proxy, client, recipient):
+    signed = threading.Event()
+    proxy.reject(503, "Unavailable", when=lambda _: signed.set() is None)
+    abandoned = wallet.pay_async(recipient, 5, id="a")
+    signed.wait()
+    assert abandoned.cancel()
+    with pytest.raises(OutcomeUnknown, match="^Timeout"):
+        wallet.pay(recipient, 5, id="a", timeout=0.01)
+    proxy.rule = Request.forward
+    wallet.resume()
+    wallet.pay(recipient, 5, id="a")
+    assert client.account(recipient).balance == 5
+
+
+@pytest.mark.parametrize("trust_node", [False, True])
+def test_only_a_trusted_node_causes_a_new_nonce(proxy, client, signer, recipient, journal, sign, trust_node):
+    rival = sign(100)
+
+    def take_the_nonce(request):
+        if request.transaction:
+            client.submit(rival)
+            client.wait_for_receipt(rival.id)
+        return request.forward()
+
+    proxy.rule = take_the_nonce
+    for _restart in range(2):
+        with Wallet(Client(proxy.url), signer, journal=journal, trust_node=trust_node) as wallet:
+            error = wallet.pay_async(recipient, 5, id="a").exception()
+        assert error is None if trust_node else (type(error), error.reason) == (NotApplied, "NonceTooLow")
+    assert client.account(recipient).balance == (105 if trust_node else 100)
+
+
+def test_a_failed_receipt_means_not_applied(client, signer, recipient, journal, sign):
+    write_entry(journal, "a", sign(FUNDS - 10))
+    write_entry(journal, "b", sign(FUNDS - 10, nonce=1))
+    with Wallet(client, signer, journal=journal) as wallet:
+        first, second = wallet.resume().values()
+        first.result()
+        assert (type(second.exception()), second.exception().reason) == (NotApplied, "InsufficientBalance")

@@ -1,0 +1,37 @@
+// `@bizra/sdk`: runs in Node.js and in browsers.
+
+export { Address } from './address.js';
+export { fromHex, toHex } from './bytes.js';
+export { Client } from './client.js';
+export { verifySignature } from './ed25519.js';
+export {
+  ApiError,
+  BizraError,
+  ConnectionError,
+  DecodeError,
+  FormatError,
+  JournalError,
+  NotApplied,
+  OutcomeUnknown,
+  PaymentConflict,
+  ReceiptError,
+  SignerError,
+} from './errors.js';
+export { FAILURES } from './receipt/failures.js';
+export { parseValidatorList, validatorsFromGenesis } from './receipt/validators.js';
+export { verifyReceipt } from './receipt/verify.js';
+export { secretKeySigner } from './signer.js';
+export { decodeTransaction, hasValidSignature, memoText, signTransfer, transferMessage } from './transaction.js';
+export { Wallet } from './wallet/wallet.js';
+
+export type { DecodeReason, ReceiptReason } from './errors.js';
+export type { EventOptions, LedgerEvent } from './events.js';
+export type { ClientOptions, RequestOptions } from './http.js';
+export type { Validator, ValidatorList } from './receipt/validators.js';
+export type { VerifiedReceipt } from './receipt/verify.js';
+export type { Account, Chain, Receipt } from './responses.js';
+export type { Signer } from './signer.js';
+export type { Memo, Transaction, Transfer, TransferFields } from './transaction.js';
+export type { Journal, JournalEntry } from './wallet/journal.js';
+export type { PaymentRequest } from './wallet/request.js';
+export type { WalletOptions } from './wallet/wallet.js';

@@ -1,0 +1,116 @@
+// Verifies an offline receipt. The checks and their order are those of docs/wire-format.md.
+
+import { concat, fromHex, toHex, utf8 } from '../bytes.js';
+import { verifySignature } from '../ed25519.js';
+import { FormatError, ReceiptError, type ReceiptReason } from '../errors.js';
+import { Fields, hexValue } from '../json.js';
+import { decodeTransaction, type Transaction } from '../transaction.js';
+import { FAILURES } from './failures.js';
+import { readProof, receiptsRoot } from './proof.js';
+import { decodeHeaders, decodeLink, finalizes, type Certificate, type Link } from './structures.js';
+import { hasQuorum, isValidSet, versionOne, type ValidatorList } from './validators.js';
+
+/** What a receipt proves. A receipt can also prove a failure, so check `status`. */
+export interface VerifiedReceipt {
+  id: string;
+  status: 'Applied' | 'Failed';
+  failure: string | undefined;
+  height: bigint;
+  index: number;
+  transaction: Transaction;
+}
+
+/**
+ * Verifies a receipt without contacting a node, or throws a `ReceiptError`.
+ *
+ * @param receipt The receipt's JSON text, or its parsed value.
+ * @param links The text of a link archive, or its lines. They advance `trusted` to the receipt's epoch.
+ */
+export function verifyReceipt(
+  receipt: string | object,
+  trusted: ValidatorList,
+  links: string | Iterable<string> = [],
+): VerifiedReceipt {
+  const { genesisHash, transaction, proof, blocks, certificate, signers } = decode('Malformed', () => read(receipt));
+
+  const isThisChain = genesisHash === trusted.genesisHash && transaction.chainId === trusted.chainId;
+  check(isThisChain, 'WrongChain', 'the receipt and the validator list are for different chains');
+
+  check(proof.transactionId === transaction.id, 'InvalidProof', 'the proof is for another transaction');
+  check(proof.outcome <= FAILURES.length, 'InvalidProof', `unknown outcome ${proof.outcome}`);
+  const isCommitted = blocks[0]?.checkpoint === proof.checkpoint && blocks[0].receiptsRoot === receiptsRoot(proof);
+  check(isCommitted, 'InvalidProof', 'the paths do not lead to the checkpoint in the first header');
+
+  const isChained = blocks.every((block, index) => {
+    const next = blocks[index + 1];
+    return next ? next.parentHash === block.hash : finalizes(certificate, block);
+  });
+  check(isChained, 'InvalidHeaders', 'the headers do not form a chain that the certificate finalizes');
+
+  const { epoch } = certificate.vote;
+  const list = advance(trusted, epoch, typeof links === 'string' ? links.split('\n') : links);
+  check(isSignedBy(certificate, signers, list), 'InvalidSignature', 'a signature in the certificate is invalid');
+  const shortfall = `the signers of epoch ${epoch} are not a quorum of the trusted list of epoch ${list.epoch}`;
+  check(hasQuorum(list, signers), 'NoQuorum', shortfall);
+
+  const failure = FAILURES[proof.outcome - 1];
+  const { height, index } = proof;
+  return { id: transaction.id, status: failure ? 'Failed' : 'Applied', failure, height, index, transaction };
+}
+
+function read(receipt: string | object) {
+  const file = versionOne(Fields.parse(receipt));
+  file.only('version', 'genesisHash', 'transaction', 'proof', 'headers', 'signers');
+  const headers = decodeHeaders(file.bytes('headers'));
+  const signers = file.array('signers').map((signer) => toHex(hexValue(signer, 'signers', 32)));
+  if (signers.length !== headers.certificate.signatures.length || new Set(signers).size !== signers.length) {
+    throw new FormatError('there must be one distinct signer for each signature');
+  }
+  const transaction = decodeTransaction(file.bytes('transaction'));
+  const proof = readProof(file.object('proof'));
+  return { genesisHash: file.hash('genesisHash'), transaction, proof, signers, ...headers };
+}
+
+/** Follows links until the list reaches `epoch` or the links end. */
+function advance(list: ValidatorList, epoch: bigint, links: Iterable<string>): ValidatorList {
+  for (const line of links) {
+    if (list.epoch >= epoch) break;
+    if (!line.trim()) continue;
+    const link = decode('InvalidLink', () => decodeLink(fromHex(line.trim())));
+    if (link.block.epoch < list.epoch) continue;
+    checkLink(link, list);
+    list = { ...list, epoch: list.epoch + 1n, validators: link.members };
+  }
+  return list;
+}
+
+function checkLink({ block, certificate, members, membersHash }: Link, list: ValidatorList): void {
+  const expect = (condition: boolean, fault: string) =>
+    check(condition, 'InvalidLink', `the link of epoch ${list.epoch} ${fault}`);
+  expect(block.epoch === list.epoch, 'is missing');
+  expect(block.validatorsHash === membersHash && isValidSet(members), 'has invalid members');
+  expect(finalizes(certificate, block), 'has a certificate that does not finalize its block');
+  const indices = certificate.signatures.map(({ signer }) => signer);
+  const signers = indices.flatMap((index) => list.validators[index]?.publicKey ?? []);
+  const ascends = indices.every((index, place) => index > (indices[place - 1] ?? -1));
+  expect(ascends && signers.length === indices.length, 'has invalid signer indices');
+  expect(hasQuorum(list, signers) && isSignedBy(certificate, signers, list), 'is not signed by a quorum');
+}
+
+function isSignedBy({ vote, signatures }: Certificate, signers: string[], { domain }: ValidatorList): boolean {
+  const message = concat(utf8('bizra/v1/vote\0'), fromHex(domain), vote.bytes);
+  return signatures.every(({ signature }, place) => verifySignature(fromHex(signers[place] ?? ''), message, signature));
+}
+
+function check(condition: boolean, reason: ReceiptReason, detail: string): void {
+  if (!condition) throw new ReceiptError(reason, detail);
+}
+
+/** Reports a format error as `reason`. */
+function decode<T>(reason: ReceiptReason, parse: () => T): T {
+  try {
+    return parse();
+  } catch (error) {
+    throw error instanceof FormatError ? new ReceiptError(reason, error.message) : error;
+  }
+}

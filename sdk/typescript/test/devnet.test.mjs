@@ -1,0 +1,18 @@
+// Runs the suites in devnet/ concurrently against one devnet.
+
+import { test } from 'node:test';
+
+import { deliveryTests } from './devnet/delivery.mjs';
+import { journalTests } from './devnet/journal.mjs';
+import { readingTests } from './devnet/reading.mjs';
+import { openBank } from './support/accounts.mjs';
+import { startDevnet } from './support/devnet.mjs';
+
+// The timeout only ends a test that hangs.
+test('on a devnet', { concurrency: true, timeout: 300_000 }, async (t) => {
+  const devnet = await startDevnet();
+  t.after(devnet.stop);
+  const network = await openBank(devnet);
+  const tests = [readingTests, deliveryTests, journalTests].flatMap((suite) => Object.entries(suite(network)));
+  await Promise.all(tests.map(([name, run]) => t.test(name, run)));
+});
