@@ -53,7 +53,7 @@ class Delivery:
                     errors.append(error)
                     if not error.transient:
                         self._queue.release_waiters(error.reason, error.detail)
-                except Exception as error:
+                except Exception as error:  # noqa: BLE001 (a signer or a journal can raise anything)
                     self._queue.release_waiters(type(error).__name__, str(error))
                 if progressed:
                     backoff = Backoff()

@@ -77,13 +77,13 @@ def as_object(value: object, *names: str) -> dict[str, Any]:
 
 def as_list(value: object) -> list[Any]:
     if not isinstance(value, list):
-        raise ValueError(f"expected an array, not {value!r:.80}")
+        raise ValueError(f"expected an array, not {value!r:.80}")  # noqa: TRY004 (invalid data)
     return value
 
 
 def as_text(value: object) -> str:
     if not isinstance(value, str):
-        raise ValueError(f"expected a string, not {value!r:.80}")
+        raise ValueError(f"expected a string, not {value!r:.80}")  # noqa: TRY004 (invalid data)
     return value
 
 

@@ -41,7 +41,7 @@ class Client:
     ) -> None:
         self._transport = Transport(url, token, ca_file, timeout)
 
-    def __enter__(self) -> "Client":
+    def __enter__(self) -> "Client":  # noqa: PYI034 (`Self` needs Python 3.11)
         return self
 
     def __exit__(self, *_: object) -> None:

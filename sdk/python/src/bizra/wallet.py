@@ -58,7 +58,7 @@ class Wallet:
         self._refreshed_at = 0.0
         self._refresh_failure: tuple[float, RequestError] | None = None
 
-    def __enter__(self) -> "Wallet":
+    def __enter__(self) -> "Wallet":  # noqa: PYI034 (`Self` needs Python 3.11)
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -135,7 +135,7 @@ class Wallet:
                 if request.fee is None:
                     payment.fee = None
             self._watch(payment, waiter)
-        except Exception as error:
+        except Exception as error:  # noqa: BLE001 (the caller receives it through the future)
             resolve(waiter, error)
 
     def _watch(self, payment: Payment, waiter: Future[Receipt]) -> None:
