@@ -2,7 +2,7 @@
 
 fn main() -> std::io::Result<()> {
     let out = std::path::PathBuf::from(std::env::var("OUT_DIR").map_err(std::io::Error::other)?);
-    let files = ["admin", "events", "history", "ledger", "peer", "relay", "submissions", "topics"]
+    let files = ["admin", "events", "history", "ledger", "peer", "peering", "relay", "submissions", "topics"]
         .map(|name| format!("proto/bizra/node/v1/{name}.proto"));
     // Without these lines, Cargo reruns this script whenever any file in the package is modified.
     for file in &files {
@@ -12,6 +12,9 @@ fn main() -> std::io::Result<()> {
         .bytes(".bizra.node.v1.Frame")
         .bytes(".bizra.node.v1.SubmitRequest")
         .bytes(".bizra.node.v1.RelayedTransaction.transaction")
+        .bytes(".bizra.node.v1.ExchangeRequest")
+        .bytes(".bizra.node.v1.ExchangeResponse")
+        .btree_map(".bizra.node.v1.PeeringStatus")
         .file_descriptor_set_path(out.join("bizra.bin"))
         .compile_protos(&files, &["proto".to_owned()])
 }

@@ -16,6 +16,7 @@
 //! | --- | --- |
 //! | Settings, keys and certificates | [`configuration`], [`identity`] |
 //! | Connection limits, metrics and health | [`connections`], [`monitoring`] |
+//! | Finding and admitting the nodes of other clusters | [`peering`] |
 //! | Joining a long chain, and pruning old blocks | [`snapshot`], [`retention`], [`history`] |
 //! | Backing up the chain, and restoring it | [`backup`] |
 //! | Keeping the disk from filling | [`volume`] |
@@ -47,6 +48,7 @@ mod metrics;
 pub mod monitoring;
 pub mod node;
 pub mod p2p;
+pub mod peering;
 pub mod recovery;
 pub mod relay;
 pub mod replay;

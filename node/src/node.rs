@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use bizra_driver::{Fence, Versions};
 use bizra_proto::exit::{ExitReason, Termination};
-use bizra_proto::port::on_this_host;
 use bizra_proto::v1::NodeStatus;
 use bizra_simplex::types::Height;
 use bizra_simplex::{Protocol, Version};
 use bizra_transaction::ChainId;
-use tokio::net::TcpListener;
+use futures::future::OptionFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
@@ -20,7 +19,7 @@ use crate::api::admin::{AdminEndpoint, on_demand_fields};
 use crate::api::{Gateway, GatewayError, GatewayMetrics, history_client, ledger_endpoint, serve_grpc, serve_http};
 use crate::backup::{self, BackupService, BackupSettings, BackupSetup, BackupSource};
 use crate::block_store::{BlockReader as _, BlockStore};
-use crate::configuration::{Configuration, ListenConfiguration, LoadedGenesis, SigningConfiguration};
+use crate::configuration::{Configuration, LoadedGenesis, SigningConfiguration, certificate_files, listeners};
 use crate::connections::{ClientListener, ConnectionMetrics};
 use crate::consensus::{Consensus, ConsensusError, ConsensusMetrics, ConsensusSetup, Ended};
 use crate::event_store;
@@ -29,7 +28,9 @@ use crate::identity::SignerFolder;
 use crate::mempool::{Outlets, Role, TransactionMetrics, TransactionPool, VoteDomains};
 use crate::monitoring::status::readiness;
 use crate::monitoring::{MonitoringEndpoint, StatusHandle, Traces};
-use crate::p2p::{Network, NetworkConfig, NetworkError, TlsMaterial};
+use crate::p2p::listener::bind;
+use crate::p2p::{Network, NetworkConfig, TlsMaterial};
+use crate::peering::{Peering, PeeringSetup, PeeringTasks, ShutdownService};
 use crate::recovery::{PinnedRestarts, RecoveryError};
 use crate::relay::{RelaySetup, VolumeGuard, guard_volumes, relay, relay_endpoint};
 use crate::retention::{self, Pruner, Retention};
@@ -70,7 +71,8 @@ pub struct Node {
     servers: Vec<JoinHandle<Result<(), GatewayError>>>,
     relays: [JoinHandle<()>; 2],
     consensus: Consensus,
-    admin: AdminEndpoint,
+    admin: Option<AdminEndpoint>,
+    peering: Option<(Peering, PeeringTasks)>,
     network: Network,
     monitoring: MonitoringEndpoint,
     status: StatusHandle,
@@ -79,8 +81,8 @@ pub struct Node {
     archives: HistoryService,
     volume: VolumeMonitor,
     data_dir: PathBuf,
-    /// The current signing mode in the configuration file.
-    signing: watch::Receiver<SigningConfiguration>,
+    /// The configuration, with the settings that were reloaded since the start.
+    active: watch::Receiver<Configuration>,
 }
 
 impl Node {
@@ -103,7 +105,7 @@ impl Node {
         signer.pin_genesis(genesis.hash)?;
         let restarts = PinnedRestarts::load(&signer, &genesis)?;
         let chain = ChainId::new(&genesis.genesis.chain_id).ok_or(ConsensusError::ChainId)?;
-        refuse_unsigned_in_public(&chain, &configuration.listen)?;
+        refuse_unsigned_in_public(&chain, &listeners(&configuration))?;
         let consensus_key = Arc::new(signer.consensus_key()?);
         let public_key = consensus_key.public_key();
         let is_validator = genesis.index_of_key(&public_key).is_some() || restarts.names_key(&public_key);
@@ -131,11 +133,8 @@ impl Node {
         let monitoring =
             MonitoringEndpoint::start(configuration.listen.monitoring, registry.clone(), status.clone(), &connections)
                 .await?;
-        let tls = TlsMaterial::load(
-            crate::configuration::certificate_files(&configuration.tls),
-            signer.tls_key()?,
-            &configuration.node_name,
-        )?;
+        let load_tls = |tls| TlsMaterial::load(certificate_files(tls), signer.tls_key()?, &configuration.node_name);
+        let tls = configuration.tls.as_ref().map(load_tls).transpose()?;
 
         let folders = DatabaseFolders::new(&configuration.data_dir);
         let genesis_block = genesis.block();
@@ -166,8 +165,22 @@ impl Node {
             listen: configuration.listen.peer,
             peers: configuration.peers.clone(),
         };
-        let mut network = Network::start(network_config, tls.clone(), &registry, event_sender).await?;
-        let signing = network.follow(configuration_file.to_owned(), configuration.clone(), FOLLOW_INTERVAL);
+        let peering = configuration.peering.clone().map(|settings| {
+            Peering::open(PeeringSetup {
+                settings,
+                node_name: configuration.node_name.clone(),
+                genesis_hash: genesis.hash,
+                key: Arc::clone(&consensus_key),
+                restart_keys: restarts.last_keys(),
+                data_dir: data_dir.clone(),
+                ledger: LedgerReader::new(database.clone()),
+                status: status.clone(),
+            })
+        });
+        let peering = peering.transpose()?;
+        let remote = peering.as_ref().map(Peering::remote_config);
+        let mut network = Network::start_with(network_config, tls.clone(), remote, &registry, event_sender).await?;
+        let active = network.follow(configuration_file.to_owned(), configuration.clone(), FOLLOW_INTERVAL);
         let archives = HistoryService::start(HistorySetup {
             configuration: configuration.clone(),
             configuration_file: configuration_file.to_owned(),
@@ -193,14 +206,17 @@ impl Node {
         let retention = Retention::new(configuration.retention, archives.history(), database.clone(), blocks.clone());
         let volume = watch_volume(&retention, &data_dir)?;
         let (fields, measured) = (on_demand_fields(tls.clone(), data_dir.clone()), volume.state());
+        let peering_status = peering.as_ref().map(Peering::status_reader);
         status.set_on_demand_fields(move |status| {
             fields(status);
+            status.peering = peering_status.as_ref().and_then(|read| read(status));
             measured.borrow().report(status);
         });
-        let key = Arc::clone(&consensus_key);
-        let admin = AdminEndpoint::start(configuration.listen.admin, tls, status.clone(), key).await?;
-        let grpc = bind("grpc", configuration.listen.grpc).await?;
-        let http = bind("http", configuration.listen.http).await?;
+        let start_admin =
+            |tls| AdminEndpoint::start(configuration.listen.admin, tls, status.clone(), Arc::clone(&consensus_key));
+        let admin = OptionFuture::from(tls.map(start_admin)).await.transpose()?;
+        let (grpc, _) = bind("listen.grpc", configuration.listen.grpc).await?;
+        let (http, _) = bind("listen.http", configuration.listen.http).await?;
 
         let (outbound, payloads) = mpsc::channel(PAYLOADS_WAITING_MAX);
         let fence = match configuration.signing {
@@ -270,10 +286,18 @@ impl Node {
             key: public_key,
             volume: volume.state(),
         };
+        let reader_of_peering = ledger.clone();
         let relaying = RelaySetup { pool: pool.clone(), ledger, network: network_handle, connector, outgoing };
         let gateway = Gateway::new(chain, genesis.hash, pool, reader, Arc::new(blocks), event_log, gateway_metrics);
         let gateway = gateway.with_history(history).with_traces(traces);
-        admin.open_ledger(ledger_endpoint(gateway.clone()));
+        if let Some(admin) = &admin {
+            admin.open_ledger(ledger_endpoint(gateway.clone()));
+            admin.open_maintenance(ShutdownService(peering.clone()));
+        }
+        let peering = peering.map(|peering| {
+            let tasks = peering.start(&network, reader_of_peering, active.clone(), stopping.clone());
+            (peering, tasks)
+        });
         let ready = follow(status.clone(), |status| readiness(status).is_ok());
         let clients = |listener, port| ClientListener::new(listener, port, connections.clone());
         let (grpc, http) = (clients(grpc, "grpc"), clients(http, "http"));
@@ -288,6 +312,7 @@ impl Node {
             relays,
             consensus,
             admin,
+            peering,
             network,
             monitoring,
             status,
@@ -296,7 +321,7 @@ impl Node {
             archives,
             volume,
             data_dir,
-            signing,
+            active,
         })
     }
 
@@ -335,21 +360,25 @@ impl Node {
         let mut stop = std::pin::pin!(stop);
         loop {
             let node = Self::start_with(configuration.clone(), configuration_file, options.clone()).await?;
-            let mut signing = node.signing.clone();
+            let mut active = node.active.clone();
+            let peering = node.peering.as_ref().map(|(peering, _)| peering.clone());
             let mut stop_requested = false;
             let until = async {
                 tokio::select! {
                     () = stop.as_mut() => stop_requested = true,
-                    Ok(signing) = signing.wait_for(|signing| *signing != configuration.signing) => {
-                        tracing::warn!(signing = ?*signing, "signing mode changed in node.toml; restarting");
+                    Ok(active) = active.wait_for(|active| active.signing != configuration.signing) => {
+                        tracing::warn!(signing = ?active.signing, "signing mode changed in node.toml; restarting");
                     }
+                }
+                if let Some(peering) = peering.filter(|_| stop_requested) {
+                    peering.wait_until_spared().await;
                 }
             };
             node.run_until(until).await?;
             if stop_requested {
                 return Ok(());
             }
-            configuration.signing = *signing.borrow();
+            configuration = active.borrow().clone();
         }
     }
 
@@ -380,8 +409,9 @@ impl Node {
             // If it panicked, the panic was already printed.
             let _ = task.await;
         }
+        OptionFuture::from(self.peering.map(|(_, tasks)| tasks.join())).await;
         self.network.shutdown().await;
-        self.admin.shutdown().await;
+        OptionFuture::from(self.admin.map(AdminEndpoint::shutdown)).await;
         self.monitoring.shutdown().await;
         let data_dir = self.data_dir;
         let ended = ended
@@ -419,15 +449,9 @@ fn follow<T: Copy + PartialEq + Send + Sync + 'static>(
     receiver
 }
 
-async fn bind(purpose: &'static str, address: SocketAddr) -> Result<TcpListener, NetworkError> {
-    TcpListener::bind(on_this_host(address)).await.map_err(|source| NetworkError::Bind { purpose, address, source })
-}
-
 /// Rejects non-loopback addresses for a chain without signatures, which is only for benchmarks on one machine.
-fn refuse_unsigned_in_public(chain: &ChainId, listen: &ListenConfiguration) -> Result<(), Termination> {
-    let ListenConfiguration { peer, grpc, http, admin, monitoring } = listen;
-    if chain.is_signed() || [peer, grpc, http, admin, monitoring].into_iter().all(|address| address.ip().is_loopback())
-    {
+fn refuse_unsigned_in_public(chain: &ChainId, listeners: &[(&str, SocketAddr)]) -> Result<(), Termination> {
+    if chain.is_signed() || listeners.iter().all(|(_, address)| address.ip().is_loopback()) {
         return Ok(());
     }
     let message =
@@ -485,15 +509,8 @@ mod tests {
 
     #[test]
     fn a_chain_without_signatures_listens_only_on_loopback() {
-        let loopback: SocketAddr = "127.0.0.1:1".parse().unwrap();
-        let private = ListenConfiguration {
-            peer: loopback,
-            grpc: loopback,
-            http: loopback,
-            admin: loopback,
-            monitoring: loopback,
-        };
-        let public = ListenConfiguration { grpc: "0.0.0.0:1".parse().unwrap(), ..private.clone() };
+        let private = [("listen.peer", "127.0.0.1:1".parse().unwrap())];
+        let public = [private[0], ("peering.listen", "0.0.0.0:1".parse().unwrap())];
         let (opaque, signed) = (ChainId::new(OPAQUE_CHAIN).unwrap(), ChainId::new("demo-1").unwrap());
         assert!(refuse_unsigned_in_public(&opaque, &private).is_ok());
         assert!(refuse_unsigned_in_public(&opaque, &public).is_err());

@@ -29,6 +29,7 @@ MEMBER_OPTIONS = {
     "skip",
     'skip_serializing_if = "is_default"',
     'skip_serializing_if = "Vec::is_empty"',
+    'skip_serializing_if = "Option::is_none"',
     NUMBER_OR_FIT,
 }
 ANY_ADDRESS = "let any = |port| SocketAddr::from((Ipv6Addr::UNSPECIFIED, port));"
@@ -55,6 +56,10 @@ def unsupported(what: str) -> GenerationError:
 def parse_value(expression: str, ports: dict[str, str]) -> str:
     if expression in ("true", "false"):
         return expression
+    if expression == "Vec::new()":
+        return "[]"
+    if expression == "None":
+        return ""
     if number := re.fullmatch(r"(\d[\d_]*)(?: << (\d+))?", expression):
         return str(int(number[1]) << int(number[2] or 0))
     if (port := re.fullmatch(r"any\(port::(\w+)\)", expression)) and port[1] in ports:
@@ -122,7 +127,7 @@ def validate(item: Item) -> None:
 
 
 def element_type(member: Item) -> str:
-    return member.kind.removeprefix("Vec<").removesuffix(">") if member.kind.startswith("Vec<") else member.kind
+    return re.sub(r"^(?:Vec|Option)<(.+)>$", r"\1", member.kind)
 
 
 def variant_value(variant: Item) -> str:
@@ -137,6 +142,10 @@ def default_value(owner: Item, member: Item, target: Item | None) -> str:
             return f"`{owner.defaults[member.name]}`"
     elif member.kind.startswith("Vec<"):
         return "`[]`"
+    elif member.kind.startswith("Option<"):
+        return "Unset"
+    elif member.kind == "bool":
+        return "`false`"
     elif target and target.kind == "enum":
         for variant in target.members:
             if "default" in variant.options:
@@ -158,7 +167,7 @@ def section(heading: str, prefix: str, owner: Item, types: dict[str, Item]) -> l
         if "skip" in member.options:
             continue
         key, element = prefix + member.name, element_type(member)
-        is_array = element != member.kind
+        is_array = member.kind.startswith("Vec<")
         if target := types.get(element):
             title = f"`{key}`" if target.kind == "enum" else f"`[[{key}]]`" if is_array else f"`[{key}]`"
             name = link("string" if target.kind == "enum" else "table", title)

@@ -20,6 +20,8 @@ pub(crate) struct CatchUp {
     ranges_paused: bool,
     /// The peers to ask instead of the validators. Usually empty.
     pub(crate) sources: Vec<NodeIndex>,
+    /// The peers whose height a full node trusts. Usually empty.
+    pub(crate) upstreams: Vec<NodeIndex>,
     /// The number of peer selections so far, which seeds the next one.
     attempts: u64,
     next_status: Millis,
@@ -33,6 +35,7 @@ impl CatchUp {
             range_requested: Millis(0),
             ranges_paused: false,
             sources: Vec::new(),
+            upstreams: Vec::new(),
             attempts: 0,
             next_status: now,
         }

@@ -581,7 +581,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     }
 
     /// Returns the highest finalized height that, according to the validators' reports, at least one honest validator
-    /// has reached. It is never below this node's own height.
+    /// has reached, or that an upstream peer reports. It is never below this node's own height.
     pub fn network_height(&self) -> Height {
         let validators = &self.core.config().validators;
         let power_of = |node: NodeIndex| validators.power(self.roster()?.validator(node)?);
@@ -593,16 +593,17 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             power += u128::from(*more);
             3 * power > u128::from(validators.total().0)
         });
-        believable.map_or(Height(0), |(height, _)| height).max(self.core.anchor().height())
+        let believable = believable.map(|(height, _)| height).max(self.upstream_height());
+        believable.unwrap_or_default().max(self.core.anchor().height())
     }
 
     /// Returns true if [`Self::network_height`] is meaningful: validators with more than a third of the power,
-    /// including this node, have reported their height.
+    /// including this node, or an upstream peer have reported their height.
     pub fn knows_network(&self) -> bool {
         let Config { validators, me, .. } = self.core.config();
         let heard = self.catch_up.heights().filter_map(|(node, _)| self.roster()?.validator(node)).chain(*me);
         let power: u128 = heard.filter_map(|index| validators.power(index)).map(|power| u128::from(power.0)).sum();
-        3 * power > u128::from(validators.total().0)
+        3 * power > u128::from(validators.total().0) || self.upstream_height().is_some()
     }
 
     /// Last finalized height a peer has reported.

@@ -246,6 +246,17 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.catch_up.sources = sources;
     }
 
+    /// Names the peers whose reported height counts as the network's while this node is not a validator.
+    pub fn set_upstreams(&mut self, upstreams: Vec<NodeIndex>) {
+        self.catch_up.upstreams = upstreams;
+    }
+
+    /// The greatest height that an upstream peer has reported, unless this node is a validator.
+    pub(crate) fn upstream_height(&self) -> Option<Height> {
+        let reported = self.catch_up.heights().filter(|(node, _)| self.catch_up.upstreams.contains(node));
+        reported.map(|(_, height)| height).max().filter(|_| self.core.config().me.is_none())
+    }
+
     /// Runs the periodic work that is due.
     pub(crate) fn timers(&mut self) {
         if self.signer.ask_now(self.now)

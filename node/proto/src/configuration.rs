@@ -15,7 +15,7 @@ use crate::port;
 pub const ARCHIVES_FILE: &str = "archives";
 
 /// Name of the optional file next to `node.toml` that lists the peers that write a backup, one per line. The node delays
-/// pruning for them while its volume has room.
+/// pruning for them while its volume has free space.
 pub const BACKUPS_FILE: &str = "backups";
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -46,8 +46,10 @@ pub struct Configuration {
     /// Address of the trace collector. Set on the command line, not in the file.
     #[serde(skip)]
     pub traces: Option<String>,
-    /// Certificates.
-    pub tls: TlsConfiguration,
+    /// Certificates for `peers` and the operator. Only a node with `[peering]` may omit them, and it then opens neither
+    /// `listen.peer` nor `listen.admin`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TlsConfiguration>,
     /// Addresses to listen on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub listen: ListenConfiguration,
@@ -57,8 +59,11 @@ pub struct Configuration {
     /// How the node catches up with the chain.
     #[serde(default, skip_serializing_if = "is_default")]
     pub sync: SyncConfiguration,
-    /// The other nodes of the network.
-    #[serde(default)]
+    /// Connections to the nodes of other clusters and organizations. If unset, the node opens no port for them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peering: Option<PeeringConfiguration>,
+    /// The other nodes that share this node's CA.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub peers: Vec<PeerConfiguration>,
 }
 
@@ -161,6 +166,45 @@ impl Default for ListenConfiguration {
     }
 }
 
+/// Section `[peering]`: connections to nodes that share no CA with this one, and are identified by their consensus
+/// keys. Changes to `addresses`, `seeds`, `members` and `authorization` take effect while the node runs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct PeeringConfiguration {
+    /// Address to listen on.
+    pub listen: SocketAddr,
+    /// Up to four `host:port` addresses at which the other nodes reach `listen`. They are tried in order. A node
+    /// receives blocks only on connections that its peers open, so it needs at least one.
+    pub addresses: Vec<String>,
+    /// Up to 16 `host:port` addresses of nodes from which this node learns the addresses of all others. The list may
+    /// include this node.
+    pub seeds: Vec<String>,
+    /// Owners whose authorized nodes are admitted, in addition to the owners of validators and approved owners.
+    pub members: Vec<String>,
+    /// The output of `bizra-node validator authorize-node`. The node needs it while its key is in no validator set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authorization: Option<String>,
+    /// How long a validator waits after SIGTERM until the chain can spare it, in seconds. It then stops regardless.
+    pub shutdown_wait_seconds: u64,
+    /// Connect to loopback addresses that other nodes advertise. Use it only if all nodes run on one machine.
+    pub allow_loopback: bool,
+}
+
+impl Default for PeeringConfiguration {
+    fn default() -> Self {
+        let any = |port| SocketAddr::from((Ipv6Addr::UNSPECIFIED, port));
+        Self {
+            listen: any(port::PEERING),
+            addresses: Vec::new(),
+            seeds: Vec::new(),
+            members: Vec::new(),
+            authorization: None,
+            shutdown_wait_seconds: 20,
+            allow_loopback: false,
+        }
+    }
+}
+
 /// One `[[peers]]`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -169,4 +213,8 @@ pub struct PeerConfiguration {
     pub name: String,
     /// `host:port` of its peer gRPC.
     pub address: String,
+    /// Trust the height that this peer reports, while this node is not a validator. A full node needs this to become
+    /// ready if its peers have at most a third of the voting power. Blocks are still verified.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub upstream: bool,
 }

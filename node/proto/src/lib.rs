@@ -19,6 +19,19 @@ pub mod v1 {
     pub const FILE_DESCRIPTOR_SET: &[u8] = tonic::include_file_descriptor_set!("bizra");
 }
 
+impl v1::Availability {
+    /// Stable name for users.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Available => "Available",
+            Self::Stopping => "Stopping",
+            Self::NotReady => "NotReady",
+            Self::NoInbound => "NoInbound",
+            Self::Unreachable | Self::Unspecified => "Unreachable",
+        }
+    }
+}
+
 /// Maximum number of peers of a node. Each peer costs two connections and two queues.
 pub const PEERS_MAX: usize = 256;
 
@@ -38,6 +51,8 @@ pub mod port {
 
     /// Peer gRPC over mutual TLS.
     pub const PEER: u16 = 7100;
+    /// Peer gRPC for the nodes of other clusters, which are identified by their consensus keys.
+    pub const PEERING: u16 = 7101;
     /// Ledger gRPC with health and reflection.
     pub const GRPC: u16 = 7200;
     /// REST.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bizra_proto::ceremony::decode_hex;
 use bizra_proto::v1::admin_server::{Admin, AdminServer};
+use bizra_proto::v1::maintenance_server::{Maintenance, MaintenanceServer};
 use bizra_proto::v1::{
     GetStatusRequest, GetStatusResponse, NodeStatus, ProveKeyRequest, ProveKeyResponse, SigningState, SyncState,
 };
@@ -35,6 +36,7 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 pub struct AdminEndpoint {
     local_address: SocketAddr,
     ledger: OpenedLater<LedgerEndpoint>,
+    maintenance: OpenedLater<MaintenanceServer<()>>,
     stop: watch::Sender<bool>,
     task: JoinHandle<()>,
 }
@@ -47,20 +49,22 @@ impl AdminEndpoint {
         status: StatusHandle,
         key: Arc<ConsensusKey>,
     ) -> Result<Self, NetworkError> {
-        let (listener, local_address) = listener::bind("admin", listen).await?;
+        let (listener, local_address) = listener::bind("listen.admin", listen).await?;
         let (stop, stopped) = watch::channel(false);
         let limits = listener::ConnectionLimits::operators();
-        let connections = listener::accept(listener, tls.clone(), Audience::Operators, limits, stopped.clone());
+        let authentication = listener::Authentication::Certificate(tls, Audience::Operators);
+        let connections = listener::accept(listener, authentication, limits, stopped.clone());
         let service = AdminServer::new(AdminService { status, key });
-        let ledger = OpenedLater::new(None);
-        let opened_later = ledger.clone();
+        let (ledger, maintenance) = (OpenedLater::new(None), OpenedLater::new(None));
+        let opened_later = (ledger.clone(), maintenance.clone());
         let task = tokio::spawn(async move {
             let mut stopped = stopped;
             let served = Server::builder()
                 .max_concurrent_streams(STREAMS_PER_CONNECTION_MAX)
                 .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
                 .add_service(service)
-                .add_service(opened_later)
+                .add_service(opened_later.0)
+                .add_service(opened_later.1)
                 .serve_with_incoming_shutdown(connections, async move {
                     let _ = stopped.wait_for(|stop| *stop).await;
                 })
@@ -69,12 +73,17 @@ impl AdminEndpoint {
                 tracing::error!(%error, "the admin server failed");
             }
         });
-        Ok(Self { local_address, ledger, stop, task })
+        Ok(Self { local_address, ledger, maintenance, stop, task })
     }
 
     /// Enables ledger queries and transaction submission for operators.
     pub fn open_ledger(&self, ledger: LedgerEndpoint) {
         self.ledger.open(Routes::new(ledger));
+    }
+
+    /// Enables shutdown reservations for operators.
+    pub fn open_maintenance(&self, maintenance: impl Maintenance) {
+        self.maintenance.open(Routes::new(MaintenanceServer::new(maintenance)));
     }
 
     /// Returns the listen address.
@@ -92,10 +101,15 @@ impl AdminEndpoint {
 }
 
 /// Returns a function that adds the certificate fields and the usage of the volume at `data_dir` to a status.
-pub fn on_demand_fields(tls: TlsMaterial, data_dir: PathBuf) -> impl Fn(&mut NodeStatus) + Send + Sync + 'static {
+pub fn on_demand_fields(
+    tls: Option<TlsMaterial>,
+    data_dir: PathBuf,
+) -> impl Fn(&mut NodeStatus) + Send + Sync + 'static {
     move |status| {
-        status.certificate_not_after_seconds = tls.not_after_seconds();
-        (status.trusted_authorities, status.certificate_authority) = tls.authorities();
+        if let Some(tls) = &tls {
+            status.certificate_not_after_seconds = tls.not_after_seconds();
+            (status.trusted_authorities, status.certificate_authority) = tls.authorities();
+        }
         // On an error, leave the sizes at zero (unknown), so that the rest of the status is still reported.
         let Space { total_bytes, free_bytes } = Space::of(&data_dir).unwrap_or_default();
         (status.volume_total_bytes, status.volume_free_bytes) = (total_bytes, free_bytes);

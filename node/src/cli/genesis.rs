@@ -1,4 +1,4 @@
-//! `genesis`: composes a genesis file from key reports, without Kubernetes.
+//! `genesis`: composes a genesis file from key reports and member files, without Kubernetes.
 
 use std::fs::OpenOptions;
 use std::io::Write as _;
@@ -14,9 +14,9 @@ use clap::Args;
 use serde::Serialize;
 
 use super::address;
-use super::files;
 use super::output::{OutputArgs, progress};
 use super::termination::CliError;
+use super::{files, members};
 
 /// Values that are a date in this century if read as seconds, but early 1970 if read as milliseconds.
 const SECONDS: Range<u64> = 1_000_000_000..10_000_000_000;
@@ -33,8 +33,12 @@ pub struct GenesisCommand {
     pub chain_id: String,
     /// Key report and power of a validator, which is named after the file without its extension. May be repeated; the
     /// order determines the validator indices.
-    #[arg(long = "validator", value_name = "REPORT.json:POWER", required = true)]
+    #[arg(long = "validator", value_name = "REPORT.json:POWER", required_unless_present = "members")]
     pub validators: Vec<String>,
+    /// A founder's validators and accounts, from `kubectl bizra export-member` or from this command. May be repeated.
+    /// The chain gets the parameters and the policy of these files, which must agree.
+    #[arg(long = "member", value_name = "FILE", conflicts_with_all = ["epoch_blocks", "admission", "minimum_fee"])]
+    pub members: Vec<PathBuf>,
     /// A funded account: its public key in hex and its balance. May be repeated.
     #[arg(long = "account", value_name = "ADDRESS:BALANCE")]
     pub accounts: Vec<String>,
@@ -94,22 +98,34 @@ struct Created {
 impl GenesisCommand {
     /// Runs the command and prints the genesis hash, which identifies the chain.
     pub fn run(self) -> Result<(), CliError> {
-        let (supported, mut validators): (Vec<u32>, Vec<GenesisValidator>) =
-            self.validators.iter().map(|text| read_validator(text)).collect::<Result<_, _>>()?;
-        let newest = supported.into_iter().fold(Protocol::LATEST.version().0, u32::min);
+        let (epoch_blocks, protocol_version) = (self.epoch_blocks, Protocol::LATEST.version().0);
+        let own = (
+            Vec::new(),
+            Vec::new(),
+            Parameters { epoch_blocks, protocol_version, ..Parameters::default() },
+            self.policy.into(),
+        );
+        let of_members =
+            |GenesisFile { genesis, policy }| (genesis.validators, genesis.accounts, genesis.parameters, policy);
+        let (mut validators, mut accounts, parameters, policy) =
+            members::combine(&self.members, &self.chain_id)?.map_or(own, of_members);
+        let mut newest = parameters.protocol_version;
+        for text in &self.validators {
+            let (supported, validator) = read_validator(text)?;
+            newest = newest.min(supported);
+            validators.push(validator);
+        }
         for text in &self.owners {
             set_owner(&mut validators, text)?;
         }
-        let parameters = Parameters {
-            epoch_blocks: self.epoch_blocks,
-            protocol_version: self.protocol_version.unwrap_or(newest),
-            ..Parameters::default()
-        };
-        let accounts = self.accounts.iter().map(|text| read_account(text)).collect::<Result<_, _>>()?;
+        let parameters = Parameters { protocol_version: self.protocol_version.unwrap_or(newest), ..parameters };
+        for text in &self.accounts {
+            accounts.push(read_account(text)?);
+        }
         let time_milliseconds = genesis_time(self.time, now_milliseconds())?;
         let genesis =
             Genesis { version: 1, chain_id: self.chain_id, time_milliseconds, validators, accounts, parameters };
-        let file = GenesisFile { genesis, policy: self.policy.into() };
+        let file = GenesisFile { genesis, policy };
         let genesis_hash = write_genesis(&file, &self.out)?;
         if let Some(warning) = admission_warning(&file) {
             progress(format_args!("warning: {warning}"));

@@ -2,6 +2,7 @@
 
 pub mod account;
 pub mod address;
+mod authorize;
 pub mod backup;
 pub mod blocks;
 mod client;
@@ -16,6 +17,7 @@ pub mod init;
 pub mod keygen;
 pub mod light;
 pub mod load;
+mod members;
 pub mod metrics;
 pub mod offline;
 pub mod output;
@@ -71,7 +73,10 @@ Examples:
 const GENESIS_EXAMPLES: &str = "\
 Examples:
   # Two validators with power 1 each, and one funded account
-  bizra-node genesis --chain-id demo-1 --validator v0.json:1 --validator v1.json:1 --account ADDRESS:1000000";
+  bizra-node genesis --chain-id demo-1 --validator v0.json:1 --validator v1.json:1 --account ADDRESS:1000000
+
+  # A chain of several members, from their member files
+  bizra-node genesis --chain-id trade-1 --member bank-a.json --member bank-b.json --member bank-c.json --member bank-d.json";
 
 const TRANSACTION_EXAMPLES: &str = "\
 Examples:
@@ -158,7 +163,7 @@ pub enum Command {
     Keygen(keygen::KeygenCommand),
     /// Print the checksummed form of an address.
     Address(address::AddressCommand),
-    /// Create a genesis file from key reports.
+    /// Create a genesis file from key reports or member files.
     #[command(after_help = GENESIS_EXAMPLES)]
     Genesis(genesis::GenesisCommand),
     /// Send, sign or show a transaction.

@@ -10,6 +10,7 @@ use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 
 use super::address;
+use super::authorize::AuthorizeArgs;
 use super::client::NodeArgs;
 use super::files;
 use super::output::{self, JsonArgs, OutputArgs};
@@ -48,6 +49,9 @@ pub enum ValidatorCommand {
     Deregister(SubmissionArgs),
     /// Sign a proof that a node's consensus key belongs to an owner. Requires access to the node's volume.
     ProveKey(ProveKeyArgs),
+    /// Authorize a node to connect to the validators of other clusters while its key is in no validator set. Prints the
+    /// value for `peering.authorization` in its `node.toml`.
+    AuthorizeNode(AuthorizeArgs),
     /// Queue the validator for the next set.
     Activate(KeyArgs),
     /// Queue the validator for removal from the set.
@@ -238,6 +242,7 @@ impl ValidatorCommand {
             Self::ApprovePolicy(arguments) => arguments.run().await,
             Self::ApproveParameters(arguments) => arguments.run().await,
             Self::ProveKey(arguments) => arguments.run().await,
+            Self::AuthorizeNode(arguments) => arguments.run(),
             Self::Show(arguments) => arguments.run().await,
             Self::Set(arguments) => arguments.run().await,
         }

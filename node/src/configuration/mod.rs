@@ -1,6 +1,7 @@
 //! The node's startup configuration: `node.toml` and the genesis file, parsed into validated types.
 
 pub mod genesis;
+pub mod peering;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -11,8 +12,8 @@ use bizra_proto::exit::{ExitReason, Termination};
 use bizra_proto::{PEERS_MAX, text};
 
 pub use bizra_proto::configuration::{
-    Configuration, ListenConfiguration, PeerConfiguration, RetentionConfiguration, SigningConfiguration,
-    SyncConfiguration, TlsConfiguration,
+    Configuration, ListenConfiguration, PeerConfiguration, PeeringConfiguration, RetentionConfiguration,
+    SigningConfiguration, SyncConfiguration, TlsConfiguration,
 };
 pub use genesis::{LoadedGenesis, Member};
 
@@ -127,7 +128,14 @@ fn check(configuration: &Configuration) -> Result<(), ConfigurationError> {
     if configuration.volume_id.is_empty() {
         return field("volume_id", "is empty; use the UID of the PVC, or any fixed text".to_owned());
     }
-    check_listen(&configuration.listen)?;
+    check_listen(configuration)?;
+    if configuration.tls.is_none() && (configuration.peering.is_none() || !configuration.peers.is_empty()) {
+        return field(
+            "tls",
+            "is missing; only a node with `[peering]` and without `peers` needs no certificates".to_owned(),
+        );
+    }
+    configuration.peering.iter().try_for_each(peering::check)?;
     if configuration.retention.archive && configuration.retention.blocks == RetentionConfiguration::FIT.blocks {
         return field("retention.blocks", "is \"fit\", which prunes; also set `archive = false`".to_owned());
     }
@@ -167,12 +175,24 @@ fn check(configuration: &Configuration) -> Result<(), ConfigurationError> {
     Ok(())
 }
 
-fn check_listen(listen: &ListenConfiguration) -> Result<(), ConfigurationError> {
-    let ListenConfiguration { peer, grpc, http, admin, monitoring } = listen;
-    let mut taken: Vec<(&str, &SocketAddr)> = Vec::new();
-    for (name, address) in
-        [("peer", peer), ("grpc", grpc), ("http", http), ("admin", admin), ("monitoring", monitoring)]
-    {
+/// The addresses that a node listens on, each with the name of its field.
+pub fn listeners(configuration: &Configuration) -> Vec<(&'static str, SocketAddr)> {
+    let ListenConfiguration { peer, grpc, http, admin, monitoring } = configuration.listen;
+    let with_tls = |address| configuration.tls.is_some().then_some(address);
+    let all = [
+        ("listen.peer", with_tls(peer)),
+        ("listen.grpc", Some(grpc)),
+        ("listen.http", Some(http)),
+        ("listen.admin", with_tls(admin)),
+        ("listen.monitoring", Some(monitoring)),
+        ("peering.listen", configuration.peering.as_ref().map(|peering| peering.listen)),
+    ];
+    all.into_iter().filter_map(|(field, address)| Some((field, address?))).collect()
+}
+
+fn check_listen(configuration: &Configuration) -> Result<(), ConfigurationError> {
+    let mut taken: Vec<(&str, SocketAddr)> = Vec::new();
+    for (name, address) in listeners(configuration) {
         // A wildcard address conflicts with every other address on the same port.
         let meet = |other: &SocketAddr| {
             let everywhere = other.ip().is_unspecified() || address.ip().is_unspecified();
@@ -180,8 +200,8 @@ fn check_listen(listen: &ListenConfiguration) -> Result<(), ConfigurationError> 
         };
         if let Some((other, _)) = taken.iter().find(|(_, other)| meet(other)) {
             return Err(ConfigurationError::Field {
-                field: format!("listen.{name}"),
-                what: format!("is {address}, but listen.{other} already uses that port; use a different port for each"),
+                field: name.to_owned(),
+                what: format!("is {address}, but {other} already uses that port; use a different port for each"),
             });
         }
         taken.push((name, address));
@@ -271,6 +291,13 @@ mod tests {
             (format!("{SMALLEST}\n[retention]\nblocks = \"all\""), "a number of blocks, or \"fit\""),
             (format!("{SMALLEST}\n[retention]\nblocks = -1"), "a number of blocks"),
             (format!("{SMALLEST}\n[listen]\nhttp = \"0.0.0.0:7100\""), "listen.http"),
+            (SMALLEST.split("[tls]").next().unwrap().to_owned(), "`tls` is missing"),
+            (format!("{SMALLEST}\n[peering]\nlisten = \"0.0.0.0:7100\""), "peering.listen"),
+            (format!("{SMALLEST}\n[peering]\naddresses = [\"0.0.0.0:7101\"]"), "peering.addresses"),
+            (format!("{SMALLEST}\n[peering]\naddresses = [\"127.0.0.1:7101\"]"), "allow_loopback"),
+            (format!("{SMALLEST}\n[peering]\nseeds = [\"a.example\"]"), "peering.seeds"),
+            (format!("{SMALLEST}\n[peering]\nmembers = [\"bizra1x\"]"), "peering.members"),
+            (format!("{SMALLEST}\n[peering]\nauthorization = \"00\""), "peering.authorization"),
             (format!("allowed_origins = [\"https://a/\"]{SMALLEST}"), "allowed_origins"),
         ] {
             let error = load(&text).unwrap_err();

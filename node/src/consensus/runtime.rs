@@ -339,6 +339,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
             let kept = history.summary();
             service.heights(driver.executed(), driver.network_height(), kept.is_next_block_lost);
             driver.set_sources(kept.sources.iter().map(|peer| peer.0).collect());
+            driver.set_upstreams(network.upstreams().iter().map(|peer| peer.0).collect());
             publish(&driver, versions.supported, &network, &status, &metrics, progress, &kept);
             status_due = Instant::now() + STATUS_INTERVAL;
         } else {

@@ -125,6 +125,12 @@ impl TlsKey {
         self.pair.subject_public_key_info()
     }
 
+    /// A certificate that identifies nothing but this key, in PEM.
+    pub fn self_signed_certificate(&self) -> Result<String, IdentityError> {
+        let signed = CertificateParams::default().self_signed(&self.pair);
+        signed.map(|certificate| certificate.pem()).map_err(|error| certificate_error("sign a certificate", &error))
+    }
+
     /// A signing request for a certificate of that node name, in PEM.
     pub fn certificate_request(&self, node_name: &str) -> Result<String, IdentityError> {
         let request = || {

@@ -10,7 +10,7 @@ use super::{Registry, StatusHandle};
 type Read = fn(&NodeStatus) -> u64;
 
 /// Name, help and value of each gauge without labels.
-const GAUGES: [(&str, &str, Read); 19] = [
+const GAUGES: [(&str, &str, Read); 21] = [
     ("bizra_finalized_height", "Height of the latest finalized block.", |status| status.finalized_height),
     (
         "bizra_network_height",
@@ -34,6 +34,16 @@ const GAUGES: [(&str, &str, Read); 19] = [
     }),
     ("bizra_power", "Voting power of the node in the current epoch; 0 for a full node.", |status| status.power),
     ("bizra_total_power", "Voting power of all validators in the current epoch.", |status| status.total_power),
+    (
+        "bizra_peering_available_power",
+        "Voting power that is in sync and reachable in all clusters; 0 on a node without peering.",
+        |status| status.peering.as_ref().map_or(0, |peering| peering.available_power),
+    ),
+    (
+        "bizra_peering_authorization_expiry_seconds",
+        "Expiry of the node's authorization, in seconds since 1970; 0 if it has none.",
+        |status| status.peering.as_ref().map_or(0, |peering| peering.authorization_expiry_seconds),
+    ),
     ("bizra_certificate_not_after_seconds", "Expiry of the node's certificate, in seconds since 1970.", |status| {
         u64::try_from(status.certificate_not_after_seconds).unwrap_or(0)
     }),

@@ -1,4 +1,4 @@
-//! Serves `/livez`, `/readyz` and `/metrics` on a dedicated port.
+//! Serves `/livez`, `/readyz`, `/metrics` and `/peers` on a dedicated port.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,8 +10,9 @@ use axum::routing::get;
 use axum::{Json, Router};
 use bizra_proto::exit::{ExitReason, Termination};
 use bizra_proto::port::on_this_host;
+use bizra_proto::v1::{PeeringNode, PeeringStatus};
 use prometheus::TextEncoder;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -75,6 +76,7 @@ impl MonitoringEndpoint {
             .route("/livez", get(livez))
             .route("/readyz", get(readyz))
             .route("/metrics", get(metrics))
+            .route("/peers", get(peers))
             .with_state(Shared { registry, status, gauges });
         let (stop, mut stopped) = watch::channel(false);
         let task = tokio::spawn(async move {
@@ -133,6 +135,35 @@ async fn metrics(State(shared): State<Shared>) -> Response {
         Ok(text) => ([(header::CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
+}
+
+async fn peers(State(shared): State<Shared>) -> Response {
+    match shared.status.complete().peering {
+        Some(peering) => Json(peering_document(&peering)).into_response(),
+        None => (StatusCode::NOT_FOUND, "this node has no [peering] section, or is starting\n").into_response(),
+    }
+}
+
+fn peering_document(peering: &PeeringStatus) -> Value {
+    let node = |node: &PeeringNode| {
+        json!({
+            "name": node.node_name,
+            "publicKey": node.public_key,
+            "owner": node.owner,
+            "power": node.power.to_string(),
+            "addresses": node.addresses,
+            "state": node.availability().name(),
+            "height": node.finalized_height,
+            "error": node.error,
+        })
+    };
+    json!({
+        "addresses": peering.addresses,
+        "availablePower": peering.available_power.to_string(),
+        "authorizationError": peering.authorization_error,
+        "seedErrors": peering.seed_errors,
+        "nodes": peering.nodes.iter().map(node).collect::<Vec<_>>(),
+    })
 }
 
 #[cfg(test)]

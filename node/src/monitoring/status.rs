@@ -57,6 +57,11 @@ impl StatusHandle {
         self.sender.borrow().status.clone()
     }
 
+    /// Returns the height of the latest finalized block.
+    pub fn finalized_height(&self) -> u64 {
+        self.sender.borrow().status.finalized_height
+    }
+
     /// Returns the current status including the certificate and volume fields.
     pub fn complete(&self) -> NodeStatus {
         let mut status = self.current();

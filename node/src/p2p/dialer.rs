@@ -13,6 +13,7 @@ use bizra_proto::v1::{Frame, SendResponse};
 use futures::StreamExt as _;
 use futures::stream;
 use hyper_util::rt::TokioIo;
+use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
@@ -22,17 +23,19 @@ use tokio_rustls::client::TlsStream;
 use tonic::codegen::{Service, http::Uri};
 use tonic::transport::{Channel, Endpoint};
 
+use super::connector::Connector;
 use super::hello::Hello;
 use super::peer::Peer;
 use super::queue::Lane;
+use super::remote::Rejection;
 use super::throttle::Throttle;
 use super::tls::TlsMaterial;
 use super::{LocalIdentity, NetworkEvent, NetworkHandle};
 use crate::identity::connection::{EXPORTER_LABEL, Exporter, Proof, Role, Statement};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for the TLS handshake and for the response to a Hello.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// A peer that disappears silently is detected after the interval plus the timeout.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -49,26 +52,32 @@ const REDIAL_INTERVAL: Duration = Duration::from_secs(2);
 /// A connection attempt that has lasted this long may be directed at the peer's previous address.
 const STALE_ATTEMPT_AFTER: Duration = Duration::from_millis(250);
 
+const MESSAGE_MAX_CHARACTERS: usize = 400;
+
 /// Sends one lane to one peer.
 pub(super) struct Dialer {
     pub(super) peer: Arc<Peer>,
     pub(super) lane: Lane,
     pub(super) own: Arc<LocalIdentity>,
-    pub(super) tls: TlsMaterial,
+    pub(super) connector: Connector,
     pub(super) handle: NetworkHandle,
     pub(super) events: mpsc::Sender<NetworkEvent>,
 }
 
-/// Why a stream is not, or no longer, open.
+/// Why a connection or a stream is not, or no longer, open.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum DialError {
+pub(crate) enum DialError {
+    #[error("no address is known")]
+    NoAddress,
+    #[error("{0} rejected this node: {1}")]
+    Rejected(String, Rejection),
     #[error("cannot connect to {0}: {1}")]
     Connect(String, io::Error),
     #[error("TLS with {0} failed: {1}")]
     Tls(String, io::Error),
     #[error("HTTP/2 connection failed: {}", with_causes(.0))]
     Transport(#[from] tonic::transport::Error),
-    #[error("the peer rejected the stream: {}", .0.message())]
+    #[error("the peer rejected the stream: {}", printable(.0))]
     Refused(Box<tonic::Status>),
     #[error(
         "the peer does not prove for this connection that it holds the consensus key it claims; nothing is sent to it"
@@ -76,14 +85,19 @@ pub(super) enum DialError {
     WrongProof,
     #[error("the peer holds this node's consensus key (copied volume); stop one of the two and rotate its key")]
     OwnKey,
-    #[error("the stream ended: {}", .0.message())]
+    #[error("the stream ended: {}", printable(.0))]
     Ended(Box<tonic::Status>),
-    #[error("the peer's address changed to {0}")]
-    Moved(String),
-    #[error("the peer opened an inbound stream during the attempt")]
+    #[error("the peer's address changed")]
+    Moved,
+    #[error("the peer opened an inbound stream or changed its address during the attempt")]
     Arrived,
     #[error("timed out waiting for a response")]
     Timeout(#[from] tokio::time::error::Elapsed),
+}
+
+/// The message of a peer's status, made safe for logs.
+fn printable(status: &tonic::Status) -> String {
+    status.message().chars().filter(|character| !character.is_control()).take(MESSAGE_MAX_CHARACTERS).collect()
 }
 
 /// Formats an error with its causes, because tonic's own message is only "transport error".
@@ -138,7 +152,7 @@ impl Dialer {
     async fn dial(&self) -> Infallible {
         let warning = Throttle::default();
         let mut backoff = BACKOFF_FIRST;
-        let mut address = self.peer.address.subscribe();
+        let mut address = self.peer.addresses.subscribe();
         let mut arrivals = self.peer.lane(self.lane).incoming.newest.subscribe();
         let mut redialed_at = None;
         loop {
@@ -146,7 +160,11 @@ impl Dialer {
             arrivals.mark_unchanged();
             let opened = tokio::select! {
                 opened = self.open(&target) => opened,
-                () = arrival(&mut arrivals, redialed_at, STALE_ATTEMPT_AFTER) => Err(DialError::Arrived),
+                () = arrival(&mut arrivals, redialed_at, STALE_ATTEMPT_AFTER), if !self.peer.is_remote => {
+                    Err(DialError::Arrived)
+                }
+                // An attempt at the previous address could take seconds to fail.
+                _ = address.changed() => Err(DialError::Arrived),
             };
             let error = match opened {
                 Ok(open) => {
@@ -155,9 +173,9 @@ impl Dialer {
                     let error = tokio::select! {
                         ended = self.pump(open) => match ended { Err(error) => error },
                         // Never fails: the sender is in the peer that is held here.
-                        _ = address.changed() => DialError::Moved(address.borrow().clone()),
+                        _ = address.changed() => DialError::Moved,
                     };
-                    if opened.elapsed() >= STABLE_AFTER || matches!(error, DialError::Moved(_)) {
+                    if opened.elapsed() >= STABLE_AFTER || matches!(error, DialError::Moved) {
                         backoff = BACKOFF_FIRST;
                     }
                     self.report(false).await;
@@ -171,7 +189,8 @@ impl Dialer {
             }
             let unproven = matches!(error, DialError::WrongProof | DialError::OwnKey);
             // Nodes start at different times, so an unreachable peer is logged only after a while.
-            let is_notable = unproven || backoff == BACKOFF_MAX || matches!(error, DialError::Refused(_));
+            let is_notable =
+                unproven || backoff == BACKOFF_MAX || matches!(error, DialError::Refused(_) | DialError::Rejected(..));
             if is_notable && warning.allows() {
                 tracing::warn!(peer = self.peer.name, lane = self.lane.name(), %error, "not connected to a peer");
             }
@@ -187,9 +206,14 @@ impl Dialer {
     }
 
     /// Connects, sends a Hello-only stream to check that the peer accepts this node, and verifies the peer's key proof.
-    async fn open(&self, address: &str) -> Result<Open, DialError> {
-        let (connection, exporter) = connect(&self.peer.name, address, &self.tls).await?;
-        let mut client = PeerClient::new(channel(connection, address).await?);
+    /// A remote connection is already authenticated, so its stream names only the lane.
+    async fn open(&self, addresses: &[String]) -> Result<Open, DialError> {
+        if self.peer.is_remote {
+            let client = PeerClient::new(self.connector.open_remote(&self.peer, addresses).await?);
+            return Ok(Open { client, hello: Frame { payload: vec![self.lane.number()].into() } });
+        }
+        let (channel, exporter) = self.connector.open_local(&self.peer, addresses).await?;
+        let mut client = PeerClient::new(channel);
         let hello = self.hello(&exporter);
         let introduction = hello.clone();
         let answer = timeout(ANSWER_TIMEOUT, client.send(stream::once(async { introduction })))
@@ -290,10 +314,20 @@ pub(super) async fn connect(
 ) -> Result<(TlsStream<TcpStream>, Exporter), DialError> {
     let failed = |error| DialError::Connect(address.to_owned(), error);
     let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await?.map_err(failed)?;
-    socket.set_nodelay(true).map_err(failed)?;
+    secure(socket, name, address, tls.client()).await
+}
+
+/// Runs the TLS handshake with the server `name`.
+pub(super) async fn secure(
+    socket: TcpStream,
+    name: &str,
+    address: &str,
+    tls: Arc<ClientConfig>,
+) -> Result<(TlsStream<TcpStream>, Exporter), DialError> {
     let failed = |error| DialError::Tls(address.to_owned(), error);
+    socket.set_nodelay(true).map_err(failed)?;
     let name = ServerName::try_from(name.to_owned()).map_err(|error| failed(io::Error::other(error)))?;
-    let connection = TlsConnector::from(tls.client()).connect(name, socket);
+    let connection = TlsConnector::from(tls).connect(name, socket);
     let connection = timeout(ANSWER_TIMEOUT, connection).await?.map_err(failed)?;
     let (_, session) = connection.get_ref();
     let exporter = session

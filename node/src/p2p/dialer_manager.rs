@@ -1,24 +1,31 @@
-//! Applies the configured peer list. Runs one dialer per lane and peer, and stops those of removed peers.
+//! Applies the lists of local and remote peers. Runs one dialer per lane and peer, and stops those of removed peers.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
+use super::connector::Connector;
 use super::dialer::Dialer;
 use super::metrics::NetworkMetrics;
-use super::peer::Directory;
+use super::peer::{Directory, Listing};
 use super::queue::Lane;
-use super::tls::TlsMaterial;
+use super::remote::RemotePeer;
 use super::{LocalIdentity, NetworkEvent, NetworkHandle};
 use crate::configuration::PeerConfiguration;
+
+/// How often the remote peers are compared with the keys that local peers have proven.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Owns the dialers.
 pub(super) struct DialerManager {
     pub(super) own: Arc<LocalIdentity>,
     pub(super) directory: Arc<Directory>,
     pub(super) metrics: Arc<NetworkMetrics>,
-    pub(super) tls: TlsMaterial,
+    pub(super) connector: Connector,
+    pub(super) local: watch::Receiver<Vec<PeerConfiguration>>,
+    pub(super) remote: watch::Receiver<Vec<RemotePeer>>,
     pub(super) handle: NetworkHandle,
     pub(super) events: mpsc::Sender<NetworkEvent>,
     pub(super) stopped: watch::Receiver<bool>,
@@ -26,33 +33,63 @@ pub(super) struct DialerManager {
 }
 
 impl DialerManager {
-    /// Follows the configured list until the network stops, then waits for the dialers.
-    pub(super) async fn run(mut self, mut wanted: watch::Receiver<Vec<PeerConfiguration>>) {
+    /// Follows the lists until the network stops, then waits for the dialers.
+    pub(super) async fn run(mut self) {
         let mut stopped = self.stopped.clone();
+        let has_remote = self.connector.remote.is_some();
         loop {
-            let changed = tokio::select! {
-                changed = wanted.changed() => changed.is_ok(),
-                _ = stopped.wait_for(|stop| *stop) => false,
-            };
-            if !changed {
-                break;
+            tokio::select! {
+                Ok(()) = self.local.changed() => {}
+                Ok(()) = self.remote.changed() => {}
+                () = tokio::time::sleep(REVIEW_INTERVAL), if has_remote => {}
+                _ = stopped.wait_for(|stop| *stop) => break,
             }
-            let peers = wanted.borrow_and_update().clone();
-            self.apply(&peers).await;
+            self.apply().await;
         }
         while self.dialers.join_next().await.is_some() {}
     }
 
-    /// Applies a new peer list.
-    pub(super) async fn apply(&mut self, peers: &[PeerConfiguration]) {
-        let wanted = peers.iter().map(|peer| (peer.name.clone(), peer.address.clone()));
-        let changes = self.directory.change(wanted);
-        self.metrics.peers.set((self.directory.table().len() as u64).cast_signed());
-        for name in &changes.refused {
-            tracing::error!(
-                peer = name,
-                "no peer IDs left: too many distinct peers since startup; restart the node to add this one"
-            );
+    /// The local peers, and the remote peers whose keys no local peer has proven.
+    fn listings(&mut self) -> Vec<Listing> {
+        let table = self.directory.table();
+        let is_local = |key: [u8; 32]| table.iter().any(|peer| !peer.is_remote && peer.key() == Some(key));
+        let local = |PeerConfiguration { name, address, upstream }| Listing {
+            name,
+            key: None,
+            addresses: vec![address],
+            is_upstream: upstream,
+        };
+        // No node name contains `@`, so a remote peer cannot take the name of a local one.
+        let remote = |RemotePeer { key, name, addresses }| Listing {
+            name: format!("{name}@{}", hex::encode(&key[..4])),
+            key: Some(key),
+            addresses,
+            is_upstream: false,
+        };
+        let (locals, remotes) = (self.local.borrow_and_update().clone(), self.remote.borrow_and_update().clone());
+        let remotes = remotes.into_iter().filter(|peer| !is_local(peer.key)).map(remote);
+        locals.into_iter().map(local).chain(remotes).collect()
+    }
+
+    /// Applies the current lists.
+    pub(super) async fn apply(&mut self) {
+        let listings = self.listings();
+        let changes = self.directory.change(listings);
+        let table = self.directory.table();
+        self.metrics.peers.set((table.len() as u64).cast_signed());
+        let mut events = Vec::new();
+        for peer in &changes.removed {
+            events.push(NetworkEvent::Removed(peer.id));
+            // Consensus knows one holder of each key, which may have been the removed peer.
+            let holder = table.iter().find(|other| peer.is_remote && other.key() == peer.key());
+            events.extend(holder.and_then(|holder| Some(NetworkEvent::Proven(holder.id, holder.key()?))));
+        }
+        // A remote peer is its key: every connection has to prove it.
+        let remote = changes.added.iter().filter(|peer| peer.is_remote);
+        events.extend(remote.filter_map(|peer| Some(NetworkEvent::Proven(peer.id, peer.key()?))));
+        for event in events {
+            // Without a receiver the node is stopping.
+            let _ = self.events.send(event).await;
         }
         while self.dialers.try_join_next().is_some() {}
         for peer in changes.added {
@@ -61,16 +98,12 @@ impl DialerManager {
                     peer: Arc::clone(&peer),
                     lane,
                     own: Arc::clone(&self.own),
-                    tls: self.tls.clone(),
+                    connector: self.connector.clone(),
                     handle: self.handle.clone(),
                     events: self.events.clone(),
                 };
                 self.dialers.spawn(dialer.run(self.stopped.clone()));
             }
-        }
-        for peer in changes.removed {
-            // Without a receiver the node is stopping.
-            let _ = self.events.send(NetworkEvent::Removed(peer.id)).await;
         }
     }
 }

@@ -38,6 +38,8 @@ pub struct PeerView {
     pub id: PeerId,
     /// Its node name.
     pub name: String,
+    /// True if it is identified by its consensus key instead of a certificate.
+    pub is_remote: bool,
     /// True if it accepts our frames.
     pub connected: bool,
     /// The consensus public key it has proven to hold.
@@ -70,11 +72,18 @@ impl NetworkHandle {
         table.iter().filter(|peer| peer.is_connected()).map(|peer| peer.id).collect()
     }
 
+    /// The peers whose height a full node trusts.
+    pub fn upstreams(&self) -> Vec<PeerId> {
+        let table = self.shared.directory.table();
+        table.iter().filter(|peer| peer.is_upstream()).map(|peer| peer.id).collect()
+    }
+
     /// All configured peers.
     pub fn peers(&self) -> Vec<PeerView> {
         let view = |peer: &Arc<Peer>| PeerView {
             id: peer.id,
             name: peer.name.clone(),
+            is_remote: peer.is_remote,
             connected: peer.is_connected(),
             public_key: peer.key(),
         };

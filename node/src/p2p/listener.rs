@@ -17,30 +17,28 @@ use tokio_rustls::server::TlsStream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::server::Connected;
 
-use super::NetworkError;
 use super::handshake_limiter::HandshakeLimiter;
 use super::handshakes::Handshakes;
-use super::peer::Directory;
+use super::peer::{Directory, Peer};
 use super::queue::Lane;
+use super::remote::RemotePort;
 use super::throttle::Throttle;
 use super::tls::{Audience, TlsMaterial};
+use super::{NetworkError, PeerId};
 use crate::identity::certificates::dns_names;
 use crate::identity::connection::{EXPORTER_LABEL, Exporter};
 
 /// A caller that has not finished its handshake by then is dropped.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum connections per certificate name: one per lane and one for relayed transactions, doubled to allow for dead
-/// connections that are not detected yet. Bounds the receive windows that a hostile peer can fill.
-pub(super) const CONNECTIONS_PER_NAME_MAX: usize = 2 * (Lane::COUNT + 1);
+/// Maximum connections per certificate name: one per lane, one for relayed transactions and one for heartbeats, doubled
+/// to allow for dead connections that are not detected yet. Bounds the receive windows that a hostile peer can fill.
+pub(super) const CONNECTIONS_PER_NAME_MAX: usize = 2 * (Lane::COUNT + 2);
 /// Pause after `accept` fails, as it does when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Binds a listening socket.
-pub(crate) async fn bind(
-    purpose: &'static str,
-    address: SocketAddr,
-) -> Result<(TcpListener, SocketAddr), NetworkError> {
-    let failed = |source| NetworkError::Bind { purpose, address, source };
+/// Binds a listening socket. `field` is the setting that holds the address.
+pub(crate) async fn bind(field: &'static str, address: SocketAddr) -> Result<(TcpListener, SocketAddr), NetworkError> {
+    let failed = |source| NetworkError::Bind { field, address, source };
     let listener = TcpListener::bind(on_this_host(address)).await.map_err(failed)?;
     let local = listener.local_addr().map_err(failed)?;
     Ok((listener, local))
@@ -89,16 +87,47 @@ impl ConnectionLimits {
     }
 }
 
-/// The TLS identity of a caller, stored in the extensions of its requests.
+/// How a listener identifies its callers.
+#[derive(Clone)]
+pub(crate) enum Authentication {
+    /// By a certificate from the audience's CA.
+    Certificate(TlsMaterial, Audience),
+    /// By a consensus key.
+    Key(Arc<RemotePort>),
+}
+
+/// The identity of a caller, stored in the extensions of its requests.
 #[derive(Clone)]
 pub(crate) struct Caller {
     /// DNS names in its verified certificate.
     pub(super) names: Arc<Vec<String>>,
     /// The connection's TLS exporter value, to which consensus key proofs are bound.
     pub(super) exporter: Exporter,
+    /// The peer whose key it has proven instead of presenting a certificate.
+    pub(super) proven: Option<Arc<Peer>>,
 }
 
-/// A connection whose client certificate was verified.
+impl Caller {
+    /// The current peer that this caller is, if any.
+    pub(super) fn peer(&self, directory: &Directory) -> Option<CallingPeer> {
+        let table = directory.table();
+        let is_caller = |peer: &&Arc<Peer>| match &self.proven {
+            Some(proven) => Arc::ptr_eq(peer, proven),
+            None => !peer.is_remote && self.names.contains(&peer.name),
+        };
+        table.iter().find(is_caller).map(|peer| CallingPeer { id: peer.id, key: peer.key() })
+    }
+}
+
+/// The peer that sent a request, stored in the request's extensions.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CallingPeer {
+    pub(crate) id: PeerId,
+    /// The consensus key that it has proven.
+    pub(crate) key: Option<[u8; 32]>,
+}
+
+/// A connection whose caller is authenticated.
 pub(crate) struct Connection {
     stream: TlsStream<TcpStream>,
     caller: Caller,
@@ -108,8 +137,7 @@ pub(crate) struct Connection {
 /// Starts accepting; ends when `stopped` turns true or the stream is dropped.
 pub(crate) fn accept(
     listener: TcpListener,
-    tls: TlsMaterial,
-    audience: Audience,
+    authentication: Authentication,
     limits: Arc<ConnectionLimits>,
     mut stopped: watch::Receiver<bool>,
 ) -> ReceiverStream<io::Result<Connection>> {
@@ -134,10 +162,9 @@ pub(crate) fn accept(
                 limits.note_refusal(address, &io::Error::other("this address exceeded the handshake rate limit"));
                 continue;
             }
-            let acceptor = TlsAcceptor::from(tls.server(audience));
-            let (host, sender) = (Arc::clone(&limits), sender.clone());
+            let (authentication, host, sender) = (authentication.clone(), Arc::clone(&limits), sender.clone());
             let handshake = tokio::spawn(async move {
-                let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, admit(socket, acceptor, &host)).await;
+                let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, admit(socket, authentication, &host)).await;
                 match admitted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
                     // If the channel is closed, the server has stopped and the connection can be dropped.
                     Ok(connection) => drop(sender.send(Ok(connection)).await),
@@ -152,16 +179,25 @@ pub(crate) fn accept(
     ReceiverStream::new(receiver)
 }
 
-async fn admit(socket: TcpStream, acceptor: TlsAcceptor, limits: &ConnectionLimits) -> io::Result<Connection> {
+async fn admit(socket: TcpStream, authentication: Authentication, limits: &ConnectionLimits) -> io::Result<Connection> {
     socket.set_nodelay(true)?;
-    let stream = acceptor.accept(socket).await?;
+    let config = match &authentication {
+        Authentication::Certificate(tls, audience) => tls.server(*audience),
+        Authentication::Key(port) => port.server(),
+    };
+    let mut stream = TlsAcceptor::from(config).accept(socket).await?;
     let (_, session) = stream.get_ref();
     let names = session.peer_certificates().and_then(|chain| chain.first()).map(dns_names).unwrap_or_default();
     let exporter = session
         .export_keying_material(Exporter::default(), EXPORTER_LABEL, None)
         .map_err(|error| io::Error::other(format!("the connection has no exporter: {error}")))?;
-    let place = limits.admit(&names).ok_or_else(|| io::Error::other("the caller has too many connections"))?;
-    Ok(Connection { stream, caller: Caller { names: Arc::new(names), exporter }, _place: place })
+    let (proven, place) = if let Authentication::Key(port) = &authentication {
+        let (peer, place) = port.admit(&mut stream, &exporter).await?;
+        (Some(peer), place)
+    } else {
+        (None, limits.admit(&names).ok_or_else(|| io::Error::other("the caller has too many connections"))?)
+    };
+    Ok(Connection { stream, caller: Caller { names: Arc::new(names), exporter, proven }, _place: place })
 }
 
 impl Connected for Connection {
@@ -178,6 +214,10 @@ impl AsyncRead for Connection {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        // Otherwise an expelled member could keep its open streams.
+        if self.caller.proven.as_ref().is_some_and(|peer| *peer.removed.borrow()) {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+        }
         Pin::new(&mut self.stream).poll_read(context, buffer)
     }
 }

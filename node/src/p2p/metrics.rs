@@ -73,7 +73,7 @@ impl NetworkMetrics {
             frames_delayed: delayed.with_label_values(&[lane.name()]),
         };
         Ok(Self {
-            peers: gauge("bizra_network_peers", "Configured peers.")?,
+            peers: gauge("bizra_network_peers", "Configured and admitted peers.")?,
             connected_peers: gauge("bizra_network_connected_peers", "Peers that accept this node's frames.")?,
             connections_refused: counter(
                 "bizra_network_connections_refused_total",
@@ -89,7 +89,7 @@ impl NetworkMetrics {
             )?,
             streams_refused: counters(
                 "bizra_network_streams_refused_total",
-                "Inbound peer streams rejected at their Hello frame.",
+                "Inbound peer streams rejected at their Hello frame, and connections rejected on the peering port.",
                 &["reason"],
             )?,
             peers_refused: counters(

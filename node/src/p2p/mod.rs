@@ -16,6 +16,9 @@
 //! genesis and a configured peer that the certificate also names, and must prove for this connection which consensus
 //! key the peer holds. The listener proves its own key in the response, before any frames are sent to it.
 //!
+//! A *remote* peer, in another cluster, shares no CA with this node. It connects to a second port, and proves its key
+//! before its first request ([`remote`]). The `peering` module decides which keys are remote peers.
+//!
 //! Each peer's resource use is bounded per lane: memory by unconsumed bytes, and CPU by bytes per second ([`budget`]).
 //! A peer that sends more delays only itself. Responses are also limited in bytes per second, and excess requests are
 //! dropped. A peer that sends malformed frames is banned temporarily. HTTP/2 pings detect unresponsive peers.
@@ -35,6 +38,7 @@ mod peer;
 mod queue;
 mod receiver;
 mod reload;
+pub mod remote;
 mod routing;
 mod throttle;
 pub mod tls;
@@ -47,6 +51,7 @@ use std::time::Duration;
 
 use bizra_monitoring::Registry;
 use bizra_proto::exit::{ExitReason, Termination};
+use bizra_proto::v1::peering_server::{Peering, PeeringServer};
 use bizra_proto::v1::relay_server::{Relay, RelayServer};
 use bizra_simplex::types::Digest;
 use bytes::Bytes;
@@ -54,11 +59,14 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 use tokio::task::JoinSet;
 use tonic::service::Routes;
 
-use crate::configuration::{Configuration, PeerConfiguration, SigningConfiguration};
-use crate::identity::ConsensusKey;
+use crate::configuration::{Configuration, PeerConfiguration};
+use crate::identity::{ConsensusKey, IdentityError};
+use listener::Authentication;
 use opened::OpenedLater;
+use remote::{RemoteConfig, RemotePort};
 
 pub use connector::Connector;
+pub(crate) use dialer::DialError;
 pub use handle::{NetworkHandle, PeerView, Senders};
 pub(crate) use throttle::Throttle;
 pub use tls::TlsMaterial;
@@ -73,7 +81,7 @@ pub const CONSENSUS_FRAME_MAX_BYTES: usize = 16 * 1024;
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
 /// Process-local id of a peer. The peers configured at startup are numbered in order, and later ones follow. An id
-/// stays with its name while that is configured, and is never reused.
+/// stays with its name while that is configured, and is reused only after 65,535 others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerId(pub u16);
 
@@ -122,10 +130,10 @@ pub enum NetworkEvent {
 #[derive(Debug, thiserror::Error)]
 pub enum NetworkError {
     /// The listen address is in use or is not local.
-    #[error("cannot listen on {address} for {purpose}: {source}; free the port or change `listen.{purpose}`")]
+    #[error("cannot listen on {address}: {source}; free the port or change `{field}`")]
     Bind {
-        /// The field of `[listen]` that holds the address.
-        purpose: &'static str,
+        /// The setting that holds the address.
+        field: &'static str,
         /// The address.
         address: SocketAddr,
         /// The underlying error.
@@ -134,6 +142,9 @@ pub enum NetworkError {
     /// A metric of that name exists: the network was started twice on one registry.
     #[error("cannot register the metrics of the network: {0}")]
     Metrics(#[from] prometheus::Error),
+    /// The certificate of the peering port cannot be created.
+    #[error(transparent)]
+    Certificate(#[from] IdentityError),
 }
 
 impl NetworkError {
@@ -141,7 +152,7 @@ impl NetworkError {
     pub fn reason(&self) -> ExitReason {
         match self {
             Self::Bind { .. } => ExitReason::AddressUnavailable,
-            Self::Metrics(_) => ExitReason::InvalidConfiguration,
+            Self::Metrics(_) | Self::Certificate(_) => ExitReason::InvalidConfiguration,
         }
     }
 }
@@ -183,6 +194,7 @@ pub fn read_hello(frame: &[u8]) -> Option<Bytes> {
 
 /// Supplies the gRPC name of the relay service, whose implementation this module does not know.
 type RelayName = RelayServer<()>;
+type PeeringName = PeeringServer<()>;
 
 /// The running network of a node.
 pub struct Network {
@@ -190,6 +202,7 @@ pub struct Network {
     local_address: SocketAddr,
     connector: Connector,
     relay: OpenedLater<RelayName>,
+    peering: OpenedLater<PeeringName>,
     wanted: watch::Sender<Vec<PeerConfiguration>>,
     stop: watch::Sender<bool>,
     tasks: JoinSet<()>,
@@ -208,8 +221,18 @@ impl Network {
         registry: &Registry,
         inbound: mpsc::Sender<NetworkEvent>,
     ) -> Result<Self, NetworkError> {
+        Self::start_with(config, Some(tls), None, registry, inbound).await
+    }
+
+    /// Like [`Self::start`]. The port for local peers is open only with `tls`, and that for remote peers with `remote`.
+    pub async fn start_with(
+        config: NetworkConfig,
+        tls: Option<TlsMaterial>,
+        remote: Option<RemoteConfig>,
+        registry: &Registry,
+        inbound: mpsc::Sender<NetworkEvent>,
+    ) -> Result<Self, NetworkError> {
         let NetworkConfig { node_name, genesis_hash, consensus_key, listen, peers } = config;
-        let (listener, local_address) = listener::bind("peer", listen).await?;
         let metrics = Arc::new(metrics::NetworkMetrics::register(registry)?);
         let directory = Arc::new(peer::Directory::default());
         let handle = NetworkHandle::new(Arc::clone(&directory), Arc::clone(&metrics));
@@ -218,24 +241,43 @@ impl Network {
         let (wanted, wanted_peers) = watch::channel(peers);
         let mut tasks = JoinSet::new();
 
+        let (mut listeners, mut local_address) = (Vec::new(), listen);
+        if let Some(tls) = tls.clone() {
+            let (listener, address) = listener::bind("listen.peer", listen).await?;
+            local_address = address;
+            listeners.push((listener, Authentication::Certificate(tls, tls::Audience::Peers)));
+        }
+        let mut connector = Connector { directory: Arc::clone(&directory), tls, remote: None };
+        if let Some(remote) = &remote {
+            let port = RemotePort::new(remote, Arc::clone(&own), Arc::clone(&directory), Arc::clone(&metrics))?;
+            let port = connector.remote.insert(Arc::new(port));
+            let (listener, _) = listener::bind("peering.listen", remote.listen).await?;
+            listeners.push((listener, Authentication::Key(Arc::clone(port))));
+        }
+
         let mut manager = dialer_manager::DialerManager {
             own: Arc::clone(&own),
             directory: Arc::clone(&directory),
             metrics: Arc::clone(&metrics),
-            tls: tls.clone(),
+            connector: connector.clone(),
+            local: wanted_peers,
+            remote: remote.map_or_else(|| watch::channel(Vec::new()).1, |remote| remote.peers),
             handle: handle.clone(),
             events: inbound.clone(),
             stopped: stopped.clone(),
             dialers: JoinSet::new(),
         };
         // Apply the peer list before the first frame can be sent or received.
-        manager.apply(&wanted_peers.borrow().clone()).await;
-        tasks.spawn(manager.run(wanted_peers));
+        manager.apply().await;
+        tasks.spawn(manager.run());
 
         let limits = listener::ConnectionLimits::peers(Arc::clone(&directory), metrics.connections_refused.clone());
-        let connector = Connector { directory: Arc::clone(&directory), tls: tls.clone() };
         let relay = OpenedLater::new(Some(Arc::clone(&directory)));
-        let connections = listener::accept(listener, tls, tls::Audience::Peers, limits, stopped.clone());
+        let peering = OpenedLater::new(Some(Arc::clone(&directory)));
+        let accept = |(listener, authentication)| {
+            listener::accept(listener, authentication, Arc::clone(&limits), stopped.clone())
+        };
+        let connections = futures::stream::select_all(listeners.into_iter().map(accept));
         let service = receiver::Receiver {
             own,
             directory,
@@ -244,13 +286,18 @@ impl Network {
             stopped: stopped.clone(),
             unknown_peer_warning: Throttle::default(),
         };
-        tasks.spawn(receiver::serve(service, relay.clone(), connections, stopped));
-        Ok(Self { handle, local_address, connector, relay, wanted, stop, tasks })
+        tasks.spawn(receiver::serve(service, (relay.clone(), peering.clone()), connections, stopped));
+        Ok(Self { handle, local_address, connector, relay, peering, wanted, stop, tasks })
     }
 
     /// Starts accepting client transactions that peers relay to this node.
     pub fn open_relay(&self, relay: RelayServer<impl Relay>) {
         self.relay.open(Routes::new(relay));
+    }
+
+    /// Starts answering heartbeats.
+    pub fn open_peering(&self, peering: PeeringServer<impl Peering>) {
+        self.peering.open(Routes::new(peering));
     }
 
     /// Connects to peers for other services than frames.
@@ -265,17 +312,17 @@ impl Network {
     }
 
     /// Polls the configuration file and applies changes to its peers. `configuration` is the configuration that the
-    /// node started with. Returns a channel with the file's signing mode, which the caller must apply.
+    /// node started with. Returns a channel with the active configuration, whose other changes the caller must apply.
     pub fn follow(
         &mut self,
         file: PathBuf,
         configuration: Configuration,
         interval: Duration,
-    ) -> watch::Receiver<SigningConfiguration> {
+    ) -> watch::Receiver<Configuration> {
         let (wanted, stopped) = (self.wanted.clone(), self.stop.subscribe());
-        let (signing, signing_mode) = watch::channel(configuration.signing);
-        self.tasks.spawn(reload::follow(file, configuration, interval, wanted, signing, stopped));
-        signing_mode
+        let (active, changes) = watch::channel(configuration);
+        self.tasks.spawn(reload::follow(file, interval, wanted, active, stopped));
+        changes
     }
 
     /// The sending side; may be cloned and called from any thread.

@@ -33,13 +33,6 @@ impl<S> OpenedLater<S> {
     pub(crate) fn open(&self, service: Routes) {
         let _ = self.service.set(service);
     }
-
-    fn admits(&self, request: &http::Request<Body>) -> bool {
-        self.allowed_peers.as_ref().is_none_or(|directory| {
-            let caller = request.extensions().get::<Caller>();
-            caller.is_some_and(|caller| directory.table().iter().any(|peer| caller.names.contains(&peer.name)))
-        })
-    }
 }
 
 impl<S> Clone for OpenedLater<S> {
@@ -61,10 +54,13 @@ impl<S> Service<http::Request<Body>> for OpenedLater<S> {
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+    fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
         let refuse = |status: Status| Box::pin(async { Ok(status.into_http()) }) as Self::Future;
-        if !self.admits(&request) {
-            return refuse(Status::permission_denied("the certificate names no configured peer of this node"));
+        if let Some(directory) = &self.allowed_peers {
+            let Some(peer) = request.extensions().get::<Caller>().and_then(|caller| caller.peer(directory)) else {
+                return refuse(Status::permission_denied("the certificate names no configured peer of this node"));
+            };
+            request.extensions_mut().insert(peer);
         }
         match self.service.get() {
             None => refuse(Status::unavailable("the node is starting")),

@@ -1,7 +1,7 @@
 //! Per-peer state, and the peer list, which can change at runtime.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -28,13 +28,26 @@ const MALFORMED_WINDOW: Duration = Duration::from_mins(1);
 /// Duration of a ban. The peer's inbound streams are rejected, and outbound streams to it continue.
 const BAN_DURATION: Duration = Duration::from_secs(30);
 
+/// An entry of the peer list.
+#[derive(Clone, Debug)]
+pub(super) struct Listing {
+    pub(super) name: String,
+    /// The consensus key of a remote peer.
+    pub(super) key: Option<[u8; 32]>,
+    pub(super) addresses: Vec<String>,
+    pub(super) is_upstream: bool,
+}
+
 /// One peer.
 #[derive(Debug)]
 pub(super) struct Peer {
     pub(super) id: PeerId,
     pub(super) name: String,
-    /// `host:port`; may change.
-    pub(super) address: watch::Sender<String>,
+    /// True if it is identified by its consensus key instead of a certificate for its name.
+    pub(super) is_remote: bool,
+    /// `host:port` values, which are tried in order and may change.
+    pub(super) addresses: watch::Sender<Vec<String>>,
+    is_upstream: AtomicBool,
     /// True once the peer is removed from the configuration, which ends all its streams and dialers.
     pub(super) removed: watch::Sender<bool>,
     /// Connections it may still open to this node.
@@ -93,11 +106,13 @@ impl Incoming {
 }
 
 impl Peer {
-    fn new(id: PeerId, name: String, address: String) -> Self {
+    fn new(id: PeerId, Listing { name, key, addresses, is_upstream }: Listing) -> Self {
         Self {
             id,
             name,
-            address: watch::Sender::new(address),
+            is_remote: key.is_some(),
+            addresses: watch::Sender::new(addresses),
+            is_upstream: AtomicBool::new(is_upstream),
             removed: watch::Sender::new(false),
             connection_slots: Arc::new(Semaphore::new(CONNECTIONS_PER_NAME_MAX)),
             warning: Throttle::default(),
@@ -105,7 +120,7 @@ impl Peer {
             connected: AtomicBool::new(false),
             answers: Budget::new(ANSWERS_BYTES_PER_SECOND, ANSWERS_BURST_BYTES),
             ban_state: Mutex::new(BanState { malformed: 0, since: Instant::now(), banned_until: None }),
-            key: Mutex::default(),
+            key: Mutex::new(key),
         }
     }
 
@@ -120,6 +135,15 @@ impl Peer {
 
     pub(super) fn is_connected(&self) -> bool {
         self.connected.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn is_upstream(&self) -> bool {
+        self.is_upstream.load(Ordering::Relaxed)
+    }
+
+    /// True if the listing describes this peer.
+    fn matches(&self, listing: &Listing) -> bool {
+        if self.is_remote { self.key() == listing.key } else { listing.key.is_none() && self.name == listing.name }
     }
 
     /// Records whether the peer accepts this node's frames. Returns true if that changed.
@@ -200,9 +224,10 @@ pub(super) type Table = Vec<Arc<Peer>>;
 /// The peer list. Readers take a shared copy of the whole table, so they hold no lock while using it.
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
-    table: RwLock<Arc<Table>>,
-    /// Number of ids assigned. Ids are never reused, so a late frame of a removed peer is never attributed to another.
-    given: Mutex<u16>,
+    table: watch::Sender<Arc<Table>>,
+    /// The next id to assign. An id is reused only after all 65,536 have been assigned, so a late frame of a removed
+    /// peer is never attributed to another.
+    next_id: Mutex<u16>,
 }
 
 /// The changes that a new peer list causes.
@@ -210,42 +235,49 @@ pub(crate) struct Directory {
 pub(super) struct Changes {
     pub(super) added: Table,
     pub(super) removed: Table,
-    /// Names for which no id is left.
-    pub(super) refused: Vec<String>,
 }
 
 impl Directory {
     /// All peers now.
     pub(super) fn table(&self) -> Arc<Table> {
-        Arc::clone(&self.table.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.table.borrow())
     }
 
-    /// Replaces the list with `wanted`, given as names and addresses. Remaining peers keep their ids, queues and
-    /// budgets.
-    pub(super) fn change(&self, wanted: impl IntoIterator<Item = (String, String)>) -> Changes {
-        let mut given = lock(&self.given);
+    /// Waits until a peer has this key.
+    pub(super) async fn holder(&self, key: [u8; 32]) -> Option<Arc<Peer>> {
+        let holder = |table: &Table| table.iter().find(|peer| peer.key() == Some(key)).cloned();
+        let mut table = self.table.subscribe();
+        let found = table.wait_for(|table| holder(table).is_some()).await.ok()?;
+        holder(&found)
+    }
+
+    /// Replaces the list with `wanted`. Remaining peers keep their ids, queues and budgets.
+    pub(super) fn change(&self, wanted: impl IntoIterator<Item = Listing>) -> Changes {
+        let mut next_id = lock(&self.next_id);
         let old = self.table();
         let (mut changes, mut new) = (Changes::default(), Table::new());
-        for (name, address) in wanted {
-            if let Some(known) = old.iter().find(|peer| peer.name == name) {
-                known.address.send_if_modified(|current| {
-                    let is_new = *current != address;
-                    *current = address;
+        for listing in wanted {
+            if let Some(known) = old.iter().find(|peer| peer.matches(&listing)) {
+                known.is_upstream.store(listing.is_upstream, Ordering::Relaxed);
+                known.addresses.send_if_modified(|current| {
+                    let is_new = *current != listing.addresses;
+                    *current = listing.addresses;
                     is_new
                 });
                 new.push(Arc::clone(known));
-            } else if let Some(next) = given.checked_add(1) {
-                let peer = Arc::new(Peer::new(PeerId(*given), name, address));
-                *given = next;
-                changes.added.push(Arc::clone(&peer));
-                new.push(peer);
-            } else {
-                changes.refused.push(name);
+                continue;
             }
+            while find(&old, PeerId(*next_id)).is_some() {
+                *next_id = next_id.wrapping_add(1);
+            }
+            let peer = Arc::new(Peer::new(PeerId(*next_id), listing));
+            *next_id = next_id.wrapping_add(1);
+            changes.added.push(Arc::clone(&peer));
+            new.push(peer);
         }
         changes.removed = old.iter().filter(|peer| !new.iter().any(|kept| kept.id == peer.id)).cloned().collect();
         new.sort_unstable_by_key(|peer| peer.id);
-        *self.table.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);
+        self.table.send_replace(Arc::new(new));
         for peer in &changes.removed {
             peer.remove();
         }
@@ -269,8 +301,12 @@ mod tests {
 
     use super::*;
 
-    fn list(names: &[&str]) -> Vec<(String, String)> {
-        names.iter().map(|name| ((*name).to_owned(), format!("{name}:1"))).collect()
+    fn local(name: &str) -> Listing {
+        Listing { name: name.to_owned(), key: None, addresses: vec![format!("{name}:1")], is_upstream: false }
+    }
+
+    fn list(names: &[&str]) -> Vec<Listing> {
+        names.iter().copied().map(local).collect()
     }
 
     fn ids(directory: &Directory) -> Vec<(String, u16)> {
@@ -278,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn remaining_peers_keep_their_ids_and_ids_are_never_reused() {
+    fn remaining_peers_keep_their_ids_and_new_peers_get_new_ones() {
         let directory = Directory::default();
         directory.change(list(&["a", "b"]));
         let changes = directory.change(list(&["c", "b"]));
@@ -293,18 +329,29 @@ mod tests {
     }
 
     #[test]
+    fn keys_that_come_and_go_cannot_exhaust_the_ids() {
+        let directory = Directory::default();
+        directory.change(list(&["a"]));
+        *lock(&directory.next_id) = u16::MAX;
+        for (key, id) in [(1, u16::MAX), (2, 1)] {
+            let changes = directory.change([local("a"), Listing { key: Some([key; 32]), ..local("a") }]);
+            assert_eq!(changes.added.iter().map(|peer| peer.id.0).collect::<Vec<_>>(), [id]);
+        }
+    }
+
+    #[test]
     fn a_new_address_reaches_the_dialer() {
         let directory = Directory::default();
         directory.change(list(&["a"]));
-        let mut address = directory.table()[0].address.subscribe();
-        directory.change([("a".to_owned(), "elsewhere:2".to_owned())]);
+        let mut address = directory.table()[0].addresses.subscribe();
+        directory.change([Listing { addresses: vec!["elsewhere:2".to_owned()], ..local("a") }]);
         assert!(address.has_changed().unwrap());
-        assert_eq!(*address.borrow_and_update(), "elsewhere:2");
+        assert_eq!(*address.borrow_and_update(), ["elsewhere:2"]);
     }
 
     #[test]
     fn a_peer_is_banned_for_a_flood_of_malformed_frames_but_not_for_a_few() {
-        let peer = Peer::new(PeerId(0), "a".to_owned(), "a:1".to_owned());
+        let peer = Peer::new(PeerId(0), local("a"));
         let start = Instant::now();
         for minute in 0..60 {
             for _ in 1..MALFORMED_MAX {
@@ -320,10 +367,10 @@ mod tests {
     #[test]
     fn requests_are_served_until_lookups_or_responses_overdraw_the_budget() {
         let hours = 10_000 * ANSWERS_BURST_BYTES;
-        let curious = Peer::new(PeerId(0), "a".to_owned(), "a:1".to_owned());
+        let curious = Peer::new(PeerId(0), local("a"));
         assert!(curious.allows_request(hours / LOOKUP_COST_BYTES as u64));
         assert!(!curious.allows_request(1));
-        let greedy = Peer::new(PeerId(1), "b".to_owned(), "b:1".to_owned());
+        let greedy = Peer::new(PeerId(1), local("b"));
         assert!(greedy.allows_request(1));
         greedy.answered(hours as usize);
         assert!(!greedy.allows_request(1));

@@ -16,6 +16,7 @@ use super::listener::{Caller, Connection};
 use super::metrics::NetworkMetrics;
 use super::opened::OpenedLater;
 use super::peer::{Directory, Peer};
+use super::queue::Lane;
 use super::throttle::Throttle;
 use super::{FRAME_MAX_BYTES, Inbound, LocalIdentity, NetworkEvent};
 use crate::identity::connection::{Proof, Role, Statement};
@@ -118,11 +119,7 @@ impl Receiver {
     /// Authenticates the peer that sent a Hello, including its key proof.
     async fn authenticate(&self, hello: &Hello, caller: &Caller) -> Result<Arc<Peer>, Refusal> {
         let peer = self.known(hello, caller)?;
-        let wait = peer.lane(hello.lane).incoming.rate.spend(HELLO_COST_BYTES);
-        if !wait.is_zero() {
-            self.metrics.lane(hello.lane).frames_delayed.inc();
-            tokio::time::sleep(wait).await;
-        }
+        self.charge_hello(&peer, hello.lane).await;
         let statement = Statement {
             genesis_hash: self.own.genesis_hash,
             role: Role::Dialer,
@@ -161,17 +158,35 @@ impl Receiver {
         SendResponse { public_key: public_key.to_vec(), signature: signature.to_vec() }
     }
 
+    /// Reads the first frame of a stream, and returns the sender, the lane, and the key that the frame proves.
+    async fn introduce(&self, first: &[u8], caller: &Caller) -> Result<(Arc<Peer>, Lane, Option<[u8; 32]>), Status> {
+        if let Some(peer) = &caller.proven {
+            let lane = if let [number] = first { Lane::from_number(*number) } else { None };
+            let lane = lane.ok_or_else(|| self.refuse(&HelloError::Malformed.into(), Some(&peer.name)))?;
+            self.charge_hello(peer, lane).await;
+            return Ok((Arc::clone(peer), lane, None));
+        }
+        let hello = Hello::decode(first).map_err(|error| self.refuse(&error.into(), None))?;
+        let peer = self.authenticate(&hello, caller).await;
+        let peer = peer.map_err(|refusal| self.refuse(&refusal, Some(&hello.node_name)))?;
+        Ok((peer, hello.lane, Some(hello.proof.public_key)))
+    }
+
+    async fn charge_hello(&self, peer: &Peer, lane: Lane) {
+        let wait = peer.lane(lane).incoming.rate.spend(HELLO_COST_BYTES);
+        if !wait.is_zero() {
+            self.metrics.lane(lane).frames_delayed.inc();
+            tokio::time::sleep(wait).await;
+        }
+    }
+
     async fn receive(&self, caller: Caller, mut frames: Streaming<Frame>) -> Result<SendResponse, Status> {
         let first = tokio::time::timeout(HELLO_TIMEOUT, frames.message())
             .await
             .map_err(|_| Status::deadline_exceeded("no Hello received before the timeout"))??
             .ok_or_else(|| Status::invalid_argument("the stream ended without a Hello"))?;
-        let hello = Hello::decode(&first.payload).map_err(|error| self.refuse(&error.into(), None))?;
-        let peer = self
-            .authenticate(&hello, &caller)
-            .await
-            .map_err(|refusal| self.refuse(&refusal, Some(hello.node_name.as_str())))?;
-        let (lane, incoming) = (hello.lane, &peer.lane(hello.lane).incoming);
+        let (peer, lane, key) = self.introduce(&first.payload, &caller).await?;
+        let incoming = &peer.lane(lane).incoming;
         let metrics = self.metrics.lane(lane);
         let stopping = || Status::unavailable("shutting down");
 
@@ -186,8 +201,8 @@ impl Receiver {
         // Report the key before any frame of this stream, so that consensus knows the sender. Reserve the channel slot
         // first, so that a recorded key is always reported, even if this stream is dropped here.
         let place = self.events.reserve().await.map_err(|_| stopping())?;
-        if peer.set_key(hello.proof.public_key) {
-            place.send(NetworkEvent::Proven(peer.id, hello.proof.public_key));
+        if let Some(key) = key.filter(|key| peer.set_key(*key)) {
+            place.send(NetworkEvent::Proven(peer.id, key));
         } else {
             drop(place);
         }
@@ -206,7 +221,9 @@ impl Receiver {
                     note_malformed(&peer, &self.metrics);
                 }
             })?;
-            let Some(Frame { payload }) = frame else { return Ok(self.answer(&peer, &caller)) };
+            let Some(Frame { payload }) = frame else {
+                return Ok(if key.is_some() { self.answer(&peer, &caller) } else { SendResponse::default() });
+            };
             metrics.frames_received.inc();
             metrics.bytes_received.inc_by(payload.len() as u64);
             let cost = lane.cost_bytes(payload.len());
@@ -260,7 +277,7 @@ impl PeerService for Receiver {
 /// Serves accepted connections until `stopped` turns true.
 pub(super) async fn serve(
     receiver: Receiver,
-    relay: OpenedLater<super::RelayName>,
+    (relay, peering): (OpenedLater<super::RelayName>, OpenedLater<super::PeeringName>),
     connections: impl Stream<Item = std::io::Result<Connection>>,
     mut stopped: watch::Receiver<bool>,
 ) {
@@ -274,6 +291,7 @@ pub(super) async fn serve(
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .add_service(service)
         .add_service(relay)
+        .add_service(peering)
         .serve_with_incoming_shutdown(connections, async move {
             // An error means that the network was dropped, which also means stop.
             let _ = stopped.wait_for(|stop| *stop).await;

@@ -1,4 +1,4 @@
-//! Reloads the settings that may change while the node runs: its peers and its signing mode.
+//! Reloads the settings that may change while the node runs: its peers, its signing mode and parts of `[peering]`.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -6,19 +6,18 @@ use std::time::Duration;
 use bizra_proto::text;
 use tokio::sync::watch;
 
-use crate::configuration::{Configuration, ConfigurationError, PeerConfiguration, SigningConfiguration};
+use crate::configuration::{Configuration, ConfigurationError, PeerConfiguration, PeeringConfiguration};
 
 /// Compares the file with the active configuration every `interval`, until `stopped` turns true. An invalid file leaves
 /// the active configuration unchanged.
 pub(super) async fn follow(
     file: PathBuf,
-    configuration: Configuration,
     interval: Duration,
     wanted: watch::Sender<Vec<PeerConfiguration>>,
-    signing: watch::Sender<SigningConfiguration>,
+    active: watch::Sender<Configuration>,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let mut follower = Follower { file, configuration, seen: None };
+    let mut follower = Follower { file, configuration: active.borrow().clone(), seen: None };
     loop {
         tokio::select! {
             () = tokio::time::sleep(interval) => {}
@@ -27,21 +26,22 @@ pub(super) async fn follow(
         // Compare contents instead of timestamps: a ConfigMap mount swaps symlinks, and the file is only a few
         // kilobytes.
         let read = tokio::fs::read(&follower.file).await;
-        let changes = follower.reload_from(read.and_then(|bytes| text::decode(&bytes)));
-        if let Some(peers) = changes.peers {
-            wanted.send_replace(peers);
-        }
-        if let Some(permission) = changes.signing {
-            signing.send_replace(permission);
+        if follower.reload_from(read.and_then(|bytes| text::decode(&bytes))) {
+            wanted.send_replace(follower.configuration.peers.clone());
+            active.send_replace(follower.configuration.clone());
         }
     }
 }
 
-/// The reloadable settings that changed in the file.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct Changes {
-    peers: Option<Vec<PeerConfiguration>>,
-    signing: Option<SigningConfiguration>,
+/// Returns `used` with the reloadable settings of `new`.
+fn with_reloadable(used: &Configuration, new: &Configuration) -> Configuration {
+    let peering = match (&used.peering, new.peering.clone()) {
+        (Some(used), Some(new)) => {
+            Some(PeeringConfiguration { listen: used.listen, allow_loopback: used.allow_loopback, ..new })
+        }
+        (used, _) => used.clone(),
+    };
+    Configuration { peers: new.peers.clone(), signing: new.signing, peering, ..used.clone() }
 }
 
 struct Follower {
@@ -53,11 +53,11 @@ struct Follower {
 }
 
 impl Follower {
-    /// Returns the settings that changed since the last read.
-    fn reload_from(&mut self, read: std::io::Result<String>) -> Changes {
+    /// Returns true if the active configuration has changed.
+    fn reload_from(&mut self, read: std::io::Result<String>) -> bool {
         let read = read.map_err(|error| error.to_string());
         if self.seen.as_ref() == Some(&read) {
-            return Changes::default();
+            return false;
         }
         let path = self.file.display();
         let parsed = match &read {
@@ -68,32 +68,28 @@ impl Follower {
         match parsed {
             Err(error) => {
                 tracing::warn!(%error, "rejected the changed configuration; keeping the current one");
-                Changes::default()
+                false
             }
             Ok(new) => {
-                let used = &mut self.configuration;
-                let rest = Configuration { peers: used.peers.clone(), signing: used.signing, ..new.clone() };
-                if rest != *used {
-                    tracing::warn!(%path, "settings other than peers and signing changed; restart the node to apply them");
+                let reloaded = with_reloadable(&self.configuration, &new);
+                if reloaded != new {
+                    tracing::warn!(%path, "settings that cannot be reloaded have changed; restart the node to apply them");
                 }
-                let mut changes = Changes::default();
-                if new.peers != used.peers {
-                    tracing::info!(peers = new.peers.len(), "applied the new peer list");
-                    used.peers.clone_from(&new.peers);
-                    changes.peers = Some(new.peers);
+                if reloaded.peers != self.configuration.peers {
+                    tracing::info!(peers = reloaded.peers.len(), "applied the new peer list");
                 }
-                if new.signing != used.signing {
-                    used.signing = new.signing;
-                    changes.signing = Some(new.signing);
-                }
-                changes
+                std::mem::replace(&mut self.configuration, reloaded) != self.configuration
             }
         }
     }
 
     fn parse(&self, text: &str, path: &Path) -> Result<Configuration, ConfigurationError> {
         let new = crate::configuration::parse(text, path)?;
-        let new = Configuration { history: self.configuration.history.clone(), ..new };
+        let new = Configuration {
+            history: self.configuration.history.clone(),
+            traces: self.configuration.traces.clone(),
+            ..new
+        };
         if new.node_name == self.configuration.node_name {
             return Ok(new);
         }
@@ -108,6 +104,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use super::*;
+    use crate::configuration::SigningConfiguration;
 
     fn text(name: &str, peers: &[&str]) -> String {
         let peers = peers.iter().map(|peer| format!("\n[[peers]]\nname = \"{peer}\"\naddress = \"{peer}:1\"\n"));
@@ -126,32 +123,39 @@ mod tests {
     #[test]
     fn new_peers_are_applied_once() {
         let mut follower = follower();
-        assert_eq!(follower.reload_from(Ok(text("v0", &["v1"]))), Changes::default());
-        let new = follower.reload_from(Ok(text("v0", &["v1", "v2"]))).peers.unwrap();
-        assert_eq!(new.iter().map(|peer| peer.name.as_str()).collect::<Vec<_>>(), ["v1", "v2"]);
-        assert_eq!(follower.reload_from(Ok(text("v0", &["v1", "v2"]))), Changes::default());
-        assert_eq!(follower.reload_from(Ok(text("v0", &[]))).peers, Some(Vec::new()));
+        assert!(!follower.reload_from(Ok(text("v0", &["v1"]))));
+        assert!(follower.reload_from(Ok(text("v0", &["v1", "v2"]))));
+        let names: Vec<&str> = follower.configuration.peers.iter().map(|peer| peer.name.as_str()).collect();
+        assert_eq!(names, ["v1", "v2"]);
+        assert!(!follower.reload_from(Ok(text("v0", &["v1", "v2"]))));
+        assert!(follower.reload_from(Ok(text("v0", &[]))) && follower.configuration.peers.is_empty());
     }
 
     #[test]
     fn a_fence_is_applied_and_an_unreadable_file_does_not_lift_it() {
         let mut follower = follower();
         let fenced = format!("signing = \"fenced\"\n{}", text("v0", &["v1"]));
-        let order = |signing| Changes { peers: None, signing: Some(signing) };
-        assert_eq!(follower.reload_from(Ok(fenced.clone())), order(SigningConfiguration::Fenced));
-        assert_eq!(follower.reload_from(Err(std::io::ErrorKind::NotFound.into())), Changes::default());
-        assert_eq!(follower.reload_from(Ok("signing = \"perhaps\"".to_owned())), Changes::default());
-        assert_eq!(follower.reload_from(Ok(fenced)), Changes::default());
-        assert_eq!(follower.reload_from(Ok(text("v0", &["v1"]))), order(SigningConfiguration::Allowed));
+        assert!(follower.reload_from(Ok(fenced.clone())));
+        assert!(!follower.reload_from(Err(std::io::ErrorKind::NotFound.into())));
+        assert!(!follower.reload_from(Ok("signing = \"perhaps\"".to_owned())));
+        assert!(!follower.reload_from(Ok(fenced)));
+        assert_eq!(follower.configuration.signing, SigningConfiguration::Fenced);
+        assert!(follower.reload_from(Ok(text("v0", &["v1"]))));
+        assert_eq!(follower.configuration.signing, SigningConfiguration::Allowed);
     }
 
     #[test]
     fn a_file_that_is_not_valid_or_of_another_node_changes_nothing() {
         let mut follower = follower();
         for bad in [text("v0", &["v0"]), text("v0", &["v2", "v2"]), text("v9", &["v2"]), "peers = 1".to_owned()] {
-            assert_eq!(follower.reload_from(Ok(bad)), Changes::default());
+            assert!(!follower.reload_from(Ok(bad)));
         }
-        assert_eq!(follower.reload_from(Err(std::io::ErrorKind::NotFound.into())), Changes::default());
-        assert!(follower.reload_from(Ok(text("v0", &["v2"]))).peers.is_some());
+        assert!(!follower.reload_from(Err(std::io::ErrorKind::NotFound.into())));
+        assert!(follower.reload_from(Ok(text("v0", &["v2"]))));
+    }
+
+    #[test]
+    fn opening_the_peering_port_needs_a_restart() {
+        assert!(!follower().reload_from(Ok(text("v0", &["v1"]) + "[peering]\n")));
     }
 }

@@ -23,7 +23,7 @@ use crate::identity::{CertificateFiles, Certificates, IdentityError, TlsKey};
 const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The exporter and the forward secrecy of every connection depend on TLS 1.3.
-const VERSIONS: &[&SupportedProtocolVersion] = &[&TLS13];
+pub(super) const VERSIONS: &[&SupportedProtocolVersion] = &[&TLS13];
 
 /// gRPC is HTTP/2.
 const ALPN: &[u8] = b"h2";
@@ -180,7 +180,7 @@ fn authorities(pem: &str) -> Result<RootCertStore, IdentityError> {
 
 type OwnIdentity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
-fn identity(certificate_pem: &str, key: &TlsKey) -> Result<OwnIdentity, IdentityError> {
+pub(super) fn identity(certificate_pem: &str, key: &TlsKey) -> Result<OwnIdentity, IdentityError> {
     let chain = CertificateDer::pem_slice_iter(certificate_pem.as_bytes())
         .collect::<Result<Vec<_>, _>>()
         .map_err(|error| failed(&error))?;
@@ -188,7 +188,7 @@ fn identity(certificate_pem: &str, key: &TlsKey) -> Result<OwnIdentity, Identity
     Ok((chain, secret))
 }
 
-fn failed(reason: &dyn fmt::Display) -> IdentityError {
+pub(super) fn failed(reason: &dyn fmt::Display) -> IdentityError {
     IdentityError::Certificate { action: "prepare TLS with the node's certificate", reason: reason.to_string() }
 }
 

@@ -83,6 +83,12 @@ impl PinnedRestarts {
         self.restarts.iter().any(named)
     }
 
+    /// The consensus keys that the last restart appoints.
+    pub fn last_keys(&self) -> Vec<[u8; 32]> {
+        let members = self.restarts.last().into_iter().flat_map(|restart| &restart.ledger.members);
+        members.map(|member| member.consensus_key).collect()
+    }
+
     /// Rejects a database whose finalized blocks conflict with a restart.
     pub fn check_blocks(&self, blocks: &BlockStore) -> Result<(), RecoveryError> {
         for restart in &self.restarts {

@@ -227,6 +227,21 @@ impl LedgerReader {
         value.map_or(Ok(false), |bytes| Ok(Standing::decode(&bytes)?.power_limit > 0))
     }
 
+    /// All owners for which [`Self::is_approved`] holds.
+    pub fn approved_owners(&self) -> Result<Vec<Address>, StorageError> {
+        let mut owners = Vec::new();
+        for item in self.database.scan(Family::State, &EntryKey::single(Domain::Standing).0)? {
+            let (name, value) = item?;
+            let Some(owner) = name.strip_prefix(&[Domain::Standing as u8]).and_then(|id| id.try_into().ok()) else {
+                break;
+            };
+            if Standing::decode(&value)?.power_limit > 0 {
+                owners.push(Address(owner));
+            }
+        }
+        Ok(owners)
+    }
+
     /// The receipt of a finalized transaction and the location of its bytes.
     pub fn transaction(&self, id: &TransactionId) -> Result<Option<TransactionRecord>, StorageError> {
         let value = self.database.get(Family::Transactions, &id.0)?;

@@ -2,6 +2,7 @@
 //! behalf of a validator's owner) and the nodes that execute transactions share this code.
 
 mod address;
+mod authorization;
 mod ballot;
 mod codec;
 mod identifier;
@@ -9,6 +10,7 @@ mod operation;
 mod unsigned;
 
 pub use address::AddressError;
+pub use authorization::NodeAuthorization;
 pub use ballot::Ballot;
 pub use codec::{
     Action, AnyAction, AnyTransaction, Debit, DecodeError, MEMO_MAX_BYTES, TRANSACTION_MAX_BYTES,

@@ -196,6 +196,7 @@ pub(crate) fn listen(layout: &Layout, runtime: &Handle) -> Result<(Network, mpsc
     let signer = signer.map_err(|error| setup(&error))?;
     let tls_key = signer.tls_key().map_err(|error| setup(&error))?;
     let consensus_key = Arc::new(signer.consensus_key().map_err(|error| setup(&error))?);
+    let certificates = configuration.tls.as_ref().ok_or_else(|| setup(&"the watcher has no certificates"))?;
     let config = NetworkConfig {
         node_name: configuration.node_name.clone(),
         genesis_hash: layout.genesis_hash,
@@ -206,7 +207,7 @@ pub(crate) fn listen(layout: &Layout, runtime: &Handle) -> Result<(Network, mpsc
     let (sender, events) = mpsc::channel(FRAMES_WAITING_MAX);
     let network = runtime.block_on(async {
         let tls = TlsMaterial::load(
-            bizra_node::configuration::certificate_files(&configuration.tls),
+            bizra_node::configuration::certificate_files(certificates),
             tls_key,
             &configuration.node_name,
         );

@@ -6,6 +6,7 @@ mod rest;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use bizra_client::{OfflineReceipt, Validators};
 use bizra_driver::signing_record::{BLOCK_BYTES, Binding, FILE_BLOCKS, RecordError, SigningRecord};
 use bizra_driver::wire::PeerMessage;
 use bizra_ledger::Payload;
@@ -16,6 +17,8 @@ use bizra_node::identity::CertificateAuthority;
 use bizra_node::identity::certificates::dns_names;
 use bizra_node::mempool::PayloadVerifier;
 use bizra_node::p2p::read_hello;
+use bizra_node::p2p::remote::wire;
+use bizra_node::peering::record::AddressRecord;
 use bizra_node::snapshot::chunk::{Chunker, decode_chunk};
 use bizra_proto::ceremony::{KeyReport, verify_possession};
 use bizra_proto::exit::Termination;
@@ -24,7 +27,7 @@ use bizra_simplex::types::{Digest, Epoch, Height, Millis, Power, ValidatorIndex,
 use bizra_simplex::{
     Anchor, Block, Config, Effect, Event, Protocol, Safety, State, Timing, ValidatorSet, Verdict, Vote, VoteKind,
 };
-use bizra_transaction::{ChainId, Transaction};
+use bizra_transaction::{Address, ChainId, Transaction};
 use bytes::Bytes;
 use prost::Message as _;
 use rustls::pki_types::CertificateDer;
@@ -35,10 +38,13 @@ pub type Target = (&'static str, fn(&[u8]));
 /// All targets.
 pub const TARGETS: &[Target] = &[
     ("hello", hello),
+    ("peering", peering),
     ("peer_message", peer_message),
     ("consensus", consensus),
     ("signing_record", signing_record),
     ("transaction", transaction),
+    ("address", address),
+    ("receipt", receipt),
     ("batch", batch),
     ("event_record", event_record),
     ("grpc_requests", grpc_requests),
@@ -61,6 +67,39 @@ pub fn target(name: &str) -> Option<Target> {
 fn hello(data: &[u8]) {
     if let Some(again) = read_hello(data) {
         assert_eq!(again, data, "two encodings of one hello frame");
+    }
+}
+
+/// Everything that the peering port reads from an unauthenticated end. The encodings must be canonical.
+fn peering(data: &[u8]) {
+    if let Ok(proof) = wire::decode_reply(data) {
+        assert_eq!(wire::encode_reply(Ok(proof)), data, "two encodings of one reply");
+    }
+    let Ok(introduction) = wire::Introduction::decode(data) else { return };
+    assert_eq!(introduction.encode(), data, "two encodings of one introduction");
+    if let Some(record) = AddressRecord::decode(&introduction.record) {
+        assert!(!record.is_authentic(Digest([0xfe; 32])), "a record was forged");
+        let mut texts = record.advertisement.addresses.iter().chain([&record.advertisement.name]);
+        assert!(texts.all(|text| text.bytes().all(|byte| byte.is_ascii_graphic())), "text that is not safe to print");
+    }
+}
+
+/// An address that a user types. Its checksummed form must lead back to it.
+fn address(data: &[u8]) {
+    if let Ok(address) = String::from_utf8_lossy(data).parse::<Address>() {
+        assert_eq!(address.to_bech32m().parse(), Ok(address));
+    }
+}
+
+/// A receipt file, verified against the validators of the shared test vectors.
+fn receipt(data: &[u8]) {
+    static TRUSTED: OnceLock<Validators> = OnceLock::new();
+    let trusted = TRUSTED.get_or_init(|| {
+        let vectors: serde_json::Value = serde_json::from_str(include_str!("../../../sdk/vectors.json")).unwrap();
+        Validators::from_genesis(vectors["receipts"]["valid"][0]["genesis"].as_str().unwrap().as_bytes()).unwrap()
+    });
+    if let Ok(receipt) = OfflineReceipt::parse(&String::from_utf8_lossy(data)) {
+        let _ = receipt.verify(trusted, []);
     }
 }
 

@@ -3,6 +3,7 @@
 
 pub mod frames;
 pub mod raw;
+pub mod remote;
 
 use std::io;
 use std::sync::Arc;
@@ -35,8 +36,9 @@ impl Hostile {
     pub fn load(configuration: &Configuration, genesis_hash: Digest) -> io::Result<Self> {
         let signer = SignerFolder::open_unchecked(&configuration.data_dir).map_err(io::Error::other)?;
         let tls = signer.tls_key().map_err(io::Error::other)?;
-        let authority = std::fs::read_to_string(&configuration.tls.ca_file)?;
-        let own = std::fs::read_to_string(&configuration.tls.certificate_file)?;
+        let files = configuration.tls.as_ref().ok_or_else(|| io::Error::other("the node has no certificates"))?;
+        let authority = std::fs::read_to_string(&files.ca_file)?;
+        let own = std::fs::read_to_string(&files.certificate_file)?;
         Ok(Self {
             name: configuration.node_name.clone(),
             peers: configuration.peers.clone(),

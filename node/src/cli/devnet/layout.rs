@@ -99,8 +99,11 @@ impl Layout {
         let listens = listens.collect::<Result<Vec<_>, _>>()?;
         let nodes = names.iter().zip(&listens).map(|(name, listen)| {
             let others = names.iter().zip(&listens).filter(|(other, _)| *other != name);
-            let peers =
-                others.map(|(name, listen)| PeerConfiguration { name: name.clone(), address: listen.peer.to_string() });
+            let peers = others.map(|(name, listen)| PeerConfiguration {
+                name: name.clone(),
+                address: listen.peer.to_string(),
+                upstream: false,
+            });
             NodeFiles::create(&dir, name, &genesis_file, listen.clone(), retention(options), peers.collect())
         });
         let nodes = nodes.collect::<Result<Vec<_>, _>>()?;
@@ -136,7 +139,8 @@ impl NodeFiles {
             genesis_file: genesis_file.to_owned(),
             signing: SigningConfiguration::default(),
             data_dir: data_dir.clone(),
-            tls,
+            tls: Some(tls),
+            peering: None,
             listen,
             allowed_origins: vec!["*".to_owned()],
             retention,
@@ -300,7 +304,7 @@ mod tests {
             assert!(read.listen.http.ip().is_loopback());
             let folder = SignerFolder::open(&read.data_dir, &read.volume_id).unwrap();
             Certificates::load(
-                &crate::configuration::certificate_files(&read.tls),
+                &crate::configuration::certificate_files(read.tls.as_ref().unwrap()),
                 &folder.tls_key().unwrap(),
                 &read.node_name,
             )

@@ -14,6 +14,7 @@ const PEERS: u16 = 0;
 const GRPC: u16 = 1;
 const HTTP: u16 = 2;
 const MONITORING: u16 = 4;
+const PEERING: u16 = 5;
 
 pub(crate) struct Devnet {
     base_port: u16,
@@ -115,6 +116,16 @@ impl Devnet {
     /// Returns the port on which a node accepts peer connections.
     pub(crate) fn peer_port(&self, node: usize) -> u16 {
         self.port(node, PEERS)
+    }
+
+    /// Returns a free port for a node's peering. The next one is free too.
+    pub(crate) fn peering_port(&self, node: usize) -> u16 {
+        self.port(node, PEERING)
+    }
+
+    /// Returns a node's view of the other clusters.
+    pub(crate) fn peers(&self, node: usize) -> Option<serde_json::Value> {
+        serde_json::from_str(&http::get(self.port(node, MONITORING), "/peers")?.1).ok()
     }
 
     /// Returns the URL of a node's gRPC API.

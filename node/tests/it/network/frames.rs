@@ -151,7 +151,7 @@ async fn the_error_for_a_port_in_use_names_the_address() {
         peers: Vec::new(),
     };
     let error = Network::start(config, world.tls("alpha"), &Registry::new(), sender).await.err().unwrap();
-    assert!(matches!(error, NetworkError::Bind { purpose: "peer", .. }));
+    assert!(matches!(error, NetworkError::Bind { field: "listen.peer", .. }));
     assert!(error.to_string().contains(&listen.to_string()), "{error}");
 }
 
@@ -177,7 +177,7 @@ async fn the_admin_port_serves_operators_and_rejects_nodes() {
     let folder = world.folder.path().to_owned();
     let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let key = Arc::new(ConsensusKey::generate().unwrap());
-    status.set_on_demand_fields(on_demand_fields(world.tls("alpha"), folder));
+    status.set_on_demand_fields(on_demand_fields(Some(world.tls("alpha")), folder));
     let endpoint = AdminEndpoint::start(listen, world.tls("alpha"), status.clone(), Arc::clone(&key)).await;
     let endpoint = endpoint.unwrap();
     let address = endpoint.local_address();

@@ -115,6 +115,7 @@ pub(crate) fn configured(peers: &[(&str, SocketAddr)]) -> Vec<PeerConfiguration>
     let peer = |(name, address): &(&str, SocketAddr)| PeerConfiguration {
         name: (*name).to_owned(),
         address: address.to_string(),
+        upstream: false,
     };
     peers.iter().map(peer).collect()
 }

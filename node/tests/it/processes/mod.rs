@@ -10,6 +10,7 @@ mod join;
 mod kill;
 mod light;
 mod operator;
+mod peering;
 mod peers;
 mod protocol;
 mod recover;

@@ -26,14 +26,14 @@ fn a_validator_under_another_name_is_known_by_its_key_once_it_is_configured() {
     let mut devnet = Devnet::make(4, &[]);
     let mut configurations: Vec<Configuration> = (0..4).map(|node| devnet.configuration(node)).collect();
     let authority = CertificateAuthority::generate("nodes").unwrap();
-    fs::write(&configurations[0].tls.ca_file, authority.certificate_pem()).unwrap();
+    fs::write(&configurations[0].tls.as_ref().unwrap().ca_file, authority.certificate_pem()).unwrap();
     configurations[3].node_name = RENAMED.to_owned();
     for configuration in &configurations {
         let key = SignerFolder::open_unchecked(&configuration.data_dir).unwrap().tls_key().unwrap();
         let name = &configuration.node_name;
         let certificate =
             authority.sign_request(&key.certificate_request(name).unwrap(), std::slice::from_ref(name)).unwrap();
-        fs::write(&configuration.tls.certificate_file, certificate).unwrap();
+        fs::write(&configuration.tls.as_ref().unwrap().certificate_file, certificate).unwrap();
     }
     // v2 never runs, so the others need each other: none may sign until two peers have responded to it (S5).
     let mut complete = configurations;

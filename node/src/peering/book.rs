@@ -1,0 +1,151 @@
+//! The address book: the newest record of every admitted key. Performs no I/O and reads no clock.
+//!
+//! A key is admitted if it is listed, or if its record has a valid authorization from a known owner. The book therefore
+//! holds at most the listed keys and two keys for each owner.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use bizra_proto::PEERS_MAX;
+use bizra_simplex::types::Digest;
+use bizra_transaction::{Address, NodeAuthorization};
+use bytes::Bytes;
+
+use super::Key;
+use super::record::AddressRecord;
+use crate::p2p::remote::Rejection;
+
+/// One for a node, and one for its successor.
+const KEYS_PER_OWNER_MAX: usize = 2;
+/// Each new key gets fresh rate limits and no ban, so an owner may add only this many within an hour.
+const NEW_KEYS_PER_HOUR_MAX: usize = 6;
+const HOUR_SECONDS: u64 = 3_600;
+
+/// Who is admitted.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Admission {
+    /// Keys that need no authorization.
+    pub(super) keys: BTreeSet<Key>,
+    /// Owners whose authorizations count.
+    pub(super) owners: BTreeSet<Address>,
+}
+
+impl Admission {
+    /// The authorization by which an unlisted key is admitted, or `None` for a listed key.
+    fn check(&self, record: &AddressRecord, now_seconds: u64) -> Result<Option<NodeAuthorization>, Rejection> {
+        if self.keys.contains(&record.key) {
+            return Ok(None);
+        }
+        match record.advertisement.authorization.filter(|authorization| self.owners.contains(&authorization.owner)) {
+            None => Err(Rejection::NotAuthorized),
+            Some(authorization) if authorization.expiry_seconds <= now_seconds => Err(Rejection::Expired),
+            valid => Ok(valid),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct AddressBook {
+    genesis_hash: Digest,
+    admission: Admission,
+    /// Each record, with the version at which it was stored.
+    records: BTreeMap<Key, (AddressRecord, u64)>,
+    version: u64,
+    /// Counts the changes of the admission. After one, records that were rejected may be acceptable.
+    generation: u64,
+    /// The owners of the recently added keys, with the times in seconds.
+    additions: Vec<(Address, u64)>,
+}
+
+impl AddressBook {
+    pub(super) fn new(genesis_hash: Digest) -> Self {
+        let (admission, records, additions) = Default::default();
+        Self { genesis_hash, admission, records, version: 0, generation: 0, additions }
+    }
+
+    /// Changes whenever a record is stored or dropped.
+    pub(super) fn version(&self) -> u64 {
+        self.version
+    }
+
+    pub(super) fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    pub(super) fn get(&self, key: &Key) -> Option<&AddressRecord> {
+        self.records.get(key).map(|(record, _)| record)
+    }
+
+    pub(super) fn records(&self) -> impl Iterator<Item = &AddressRecord> {
+        self.records.values().map(|(record, _)| record)
+    }
+
+    /// The encoded records that were stored after this version.
+    pub(super) fn since(&self, version: u64) -> Vec<Bytes> {
+        self.records.values().filter(|(_, stored)| *stored > version).map(|(record, _)| record.bytes.clone()).collect()
+    }
+
+    /// Stores a record, unless one at least as new is known. Succeeds if its key is admitted. The signatures are
+    /// checked last, so only a record that would change the book costs that time.
+    pub(super) fn insert(&mut self, record: AddressRecord, now_seconds: u64) -> Result<(), Rejection> {
+        let known = self.get(&record.key);
+        if known.is_some_and(|known| known.sequence >= record.sequence) {
+            return Ok(());
+        }
+        let is_new = known.is_none();
+        let addition = self.admission.check(&record, now_seconds)?.filter(|_| is_new);
+        if let Some(authorization) = &addition {
+            self.check_limits(authorization, now_seconds)?;
+        }
+        if !record.is_authentic(self.genesis_hash) {
+            return Err(Rejection::Malformed);
+        }
+        self.additions.extend(addition.map(|authorization| (authorization.owner, now_seconds)));
+        self.version += 1;
+        self.records.insert(record.key, (record, self.version));
+        self.prune(now_seconds);
+        Ok(())
+    }
+
+    fn check_limits(&mut self, new: &NodeAuthorization, now_seconds: u64) -> Result<(), Rejection> {
+        self.additions.retain(|(_, added)| now_seconds.abs_diff(*added) < HOUR_SECONDS);
+        let added = self.additions.iter().filter(|(owner, _)| *owner == new.owner).count();
+        let authorizations = self.records().filter_map(|record| self.admission.check(record, now_seconds).ok()?);
+        let outlasting =
+            authorizations.filter(|old| old.owner == new.owner && old.expiry_seconds >= new.expiry_seconds);
+        let is_full = outlasting.count() >= KEYS_PER_OWNER_MAX || self.records.len() >= PEERS_MAX;
+        if is_full || added >= NEW_KEYS_PER_HOUR_MAX { Err(Rejection::TooManyKeys) } else { Ok(()) }
+    }
+
+    /// Replaces the admission, and drops the records that it excludes or that have expired.
+    pub(super) fn set_admission(&mut self, admission: Admission, now_seconds: u64) {
+        self.generation += u64::from(admission != self.admission);
+        self.admission = admission;
+        self.prune(now_seconds);
+    }
+
+    /// Keeps the listed keys and, of each owner, the keys whose authorizations expire last.
+    fn prune(&mut self, now_seconds: u64) {
+        let mut dropped = Vec::new();
+        let mut authorized: BTreeMap<Address, Vec<(Reverse<u64>, Key)>> = BTreeMap::new();
+        for record in self.records() {
+            match self.admission.check(record, now_seconds) {
+                Ok(None) => {}
+                Ok(Some(by)) => authorized.entry(by.owner).or_default().push((Reverse(by.expiry_seconds), record.key)),
+                Err(_) => dropped.push(record.key),
+            }
+        }
+        for mut keys in authorized.into_values() {
+            keys.sort_unstable();
+            dropped.extend(keys.into_iter().skip(KEYS_PER_OWNER_MAX).map(|(_, key)| key));
+        }
+        for key in dropped {
+            self.records.remove(&key);
+            self.version += 1;
+        }
+    }
+}
+
+#[cfg(test)]
+#[path = "book_tests.rs"]
+mod tests;

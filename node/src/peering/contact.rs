@@ -1,0 +1,93 @@
+//! What this node knows about another from their heartbeats.
+
+use std::time::{Duration, Instant};
+
+use bizra_proto::v1::{Availability, ExchangeResponse};
+
+use super::reservation::Answer;
+use crate::p2p::DialError;
+
+/// A heartbeat counts for this long.
+const HEARTBEAT_LIFETIME: Duration = Duration::from_secs(3);
+/// A node that no peer reaches believes that it is in sync, so its height is checked too.
+const BEHIND_BLOCKS_MAX: u64 = 16;
+
+/// Why a heartbeat failed.
+#[derive(Clone, Debug)]
+pub(super) struct Failure {
+    pub(super) message: String,
+    pub(super) concerns_authorization: bool,
+}
+
+impl Failure {
+    pub(super) fn new(message: String) -> Self {
+        Self { message, concerns_authorization: false }
+    }
+}
+
+impl From<DialError> for Failure {
+    fn from(error: DialError) -> Self {
+        let concerns_authorization = matches!(error, DialError::Rejected(_, why) if why.concerns_authorization());
+        Self { message: error.to_string(), concerns_authorization }
+    }
+}
+
+/// The response to a heartbeat.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Report {
+    pub(super) sent_at: Instant,
+    pub(super) height: u64,
+    availability: Availability,
+    requests_shutdown: bool,
+}
+
+impl Report {
+    /// `own_height` is this node's height when it sent the heartbeat.
+    pub(super) fn new(response: &ExchangeResponse, sent_at: Instant, own_height: u64) -> Self {
+        let &ExchangeResponse { ready, requests_shutdown, stopping, finalized_height: height, .. } = response;
+        let availability = match () {
+            () if stopping => Availability::Stopping,
+            () if !ready || height.saturating_add(BEHIND_BLOCKS_MAX) < own_height => Availability::NotReady,
+            () => Availability::Available,
+        };
+        Self { sent_at, height, availability, requests_shutdown }
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Contact {
+    /// The outcome of the last heartbeat that this node sent.
+    pub(super) outbound: Option<Result<Report, Failure>>,
+    /// When the other node last sent one.
+    pub(super) inbound_at: Option<Instant>,
+}
+
+impl Contact {
+    /// The last response, if it is recent.
+    pub(super) fn report(&self, now: Instant) -> Option<Report> {
+        let report = *self.outbound.as_ref()?.as_ref().ok()?;
+        is_recent(report.sent_at, now).then_some(report)
+    }
+
+    pub(super) fn failure(&self) -> Option<&Failure> {
+        self.outbound.as_ref()?.as_ref().err()
+    }
+
+    pub(super) fn availability(&self, now: Instant) -> Availability {
+        match self.report(now).map(|report| report.availability) {
+            None => Availability::Unreachable,
+            Some(Availability::Stopping) => Availability::Stopping,
+            Some(_) if !self.inbound_at.is_some_and(|at| is_recent(at, now)) => Availability::NoInbound,
+            Some(availability) => availability,
+        }
+    }
+
+    pub(super) fn answer(&self, now: Instant) -> Option<Answer> {
+        let Report { sent_at, requests_shutdown, .. } = self.report(now)?;
+        Some(Answer { sent_at, is_staying: self.availability(now) == Availability::Available && !requests_shutdown })
+    }
+}
+
+fn is_recent(time: Instant, now: Instant) -> bool {
+    now.saturating_duration_since(time) < HEARTBEAT_LIFETIME
+}

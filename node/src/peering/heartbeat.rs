@@ -1,0 +1,161 @@
+//! Heartbeats, which also carry the address records. A node asks each peer once a second, so it receives only what it
+//! has requested, and knows that a response is no older than the request.
+
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use bizra_proto::v1::peering_client::PeeringClient;
+use bizra_proto::v1::peering_server::{self, PeeringServer};
+use bizra_proto::v1::{ExchangeRequest, ExchangeResponse};
+use tokio::time::{sleep, timeout};
+use tonic::transport::Channel;
+use tonic::{Request, Response, Status};
+
+use super::contact::{Failure, Report};
+use super::state::Seed;
+use super::{Key, Peering};
+use crate::p2p::listener::CallingPeer;
+use crate::p2p::{Connector, NetworkHandle, PeerId};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+const RECONNECT_PAUSE: Duration = Duration::from_millis(250);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Holds one record.
+const REQUEST_MAX_BYTES: usize = 4 << 10;
+/// Holds the largest possible address book.
+const RESPONSE_MAX_BYTES: usize = 1 << 20;
+
+/// One connection on which heartbeats are sent.
+struct Session {
+    client: PeeringClient<Channel>,
+    known_version: u64,
+    /// The generation of this node's address book for which `known_version` holds.
+    generation: u64,
+}
+
+impl Session {
+    fn new(channel: Channel) -> Self {
+        let client = PeeringClient::new(channel).max_decoding_message_size(RESPONSE_MAX_BYTES);
+        Self { client, known_version: 0, generation: 0 }
+    }
+
+    async fn exchange(&mut self, peering: &Peering) -> Result<Report, Failure> {
+        let (record, generation) = peering.with(|state| (state.own_record(), state.book.generation()));
+        let known_version = if generation == self.generation { self.known_version } else { 0 };
+        let (own_height, sent_at) = (peering.0.status.finalized_height(), Instant::now());
+        let response = timeout(RESPONSE_TIMEOUT, self.client.exchange(ExchangeRequest { record, known_version })).await;
+        let response = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("")));
+        // The message of a status is the peer's own text, so only the code is reported.
+        let response = response.map_err(|status| Failure::new(format!("a heartbeat failed: {:?}", status.code())))?;
+        let response = response.into_inner();
+        let learned = peering.with(|state| state.learn_all(&response.records));
+        learned.map_err(|_| Failure::new("it sent an invalid address record".to_owned()))?;
+        (self.known_version, self.generation) = (response.version, generation);
+        Ok(Report::new(&response, sent_at, own_height))
+    }
+}
+
+/// Sends heartbeats to one peer until the task is aborted.
+pub(super) async fn follow_peer(peering: Peering, connector: Connector, peer: PeerId, key: Key) {
+    let note = |outcome| {
+        peering.with(|state| state.contacts.entry(key).or_default().outbound = Some(outcome));
+        peering.0.answered.send_replace(());
+    };
+    let mut urged = peering.0.urged.subscribe();
+    let mut pause = RECONNECT_PAUSE;
+    loop {
+        let session = async {
+            let mut session = Session::new(connector.open(peer).await?);
+            loop {
+                urged.mark_unchanged();
+                note(Ok(session.exchange(&peering).await?));
+                pause = RECONNECT_PAUSE;
+                // A shutdown request needs a fresh response at once.
+                let _ = timeout(INTERVAL, urged.changed()).await;
+            }
+        };
+        let Err(failure): Result<Infallible, Failure> = session.await;
+        note(Err(failure));
+        sleep(pause).await;
+        pause = INTERVAL.min(2 * pause);
+    }
+}
+
+/// Asks a seed peer for its records whenever no heartbeats reach it, until the task is aborted.
+pub(super) async fn follow_seed(peering: Peering, connector: Connector, address: String) {
+    let note = |seed: Seed| {
+        peering.with(|state| {
+            state.seeds.insert(address.clone(), seed);
+            state.refresh();
+        });
+    };
+    let mut key = None;
+    loop {
+        let is_peer = |key: Key| {
+            peering.with(|state| state.contacts.get(&key).is_some_and(|peer| peer.report(Instant::now()).is_some()))
+        };
+        let ask = async {
+            if key.is_some_and(is_peer) {
+                return Ok(true);
+            }
+            let Some((channel, proven)) = connector.open_seed(&address).await? else { return Ok(false) };
+            key = Some(proven);
+            // This admits the seed peer, so that its own record is stored.
+            note(Seed { key, failure: None });
+            Session::new(channel).exchange(&peering).await.map(|_| true)
+        };
+        let is_another_node = ask.await;
+        note(Seed { key, failure: is_another_node.as_ref().err().cloned() });
+        // A round-robin name may lead to another node next time.
+        sleep(if matches!(is_another_node, Ok(false)) { 10 * INTERVAL } else { INTERVAL }).await;
+    }
+}
+
+pub(super) struct HeartbeatService {
+    peering: Peering,
+    network: NetworkHandle,
+}
+
+pub(super) fn service(peering: Peering, network: NetworkHandle) -> PeeringServer<HeartbeatService> {
+    PeeringServer::new(HeartbeatService { peering, network }).max_decoding_message_size(REQUEST_MAX_BYTES)
+}
+
+#[tonic::async_trait]
+impl peering_server::Peering for HeartbeatService {
+    async fn exchange(&self, request: Request<ExchangeRequest>) -> Result<Response<ExchangeResponse>, Status> {
+        let caller = request.extensions().get::<CallingPeer>().copied();
+        let CallingPeer { id, key } = caller.ok_or_else(|| Status::unauthenticated("not a peer"))?;
+        let ExchangeRequest { record, known_version } = request.into_inner();
+        let charge = |lookups: u64| {
+            self.network
+                .allows_request(id, lookups)
+                .then_some(())
+                .ok_or_else(|| Status::resource_exhausted("too many requests"))
+        };
+        // A call may cost a signature check and a pass over the book.
+        charge(16)?;
+        let (ready, finalized_height) =
+            (self.peering.0.status.readiness().is_ok(), self.peering.0.status.finalized_height());
+        let (learned, response) = self.peering.with(|state| {
+            let learned = state.learn_all(&[record]);
+            if let Some(key) = key {
+                state.contacts.entry(key).or_default().inbound_at = Some(Instant::now());
+            }
+            let response = ExchangeResponse {
+                ready,
+                requests_shutdown: state.reservation.is_requested(),
+                stopping: state.reservation.is_held(Instant::now()),
+                finalized_height,
+                version: state.book.version(),
+                records: state.book.since(known_version),
+            };
+            (learned, response)
+        });
+        if learned.is_err() {
+            self.network.malformed(id, &"it sent an invalid address record");
+            return Err(Status::invalid_argument("invalid address record"));
+        }
+        charge(response.records.len() as u64)?;
+        Ok(Response::new(response))
+    }
+}

@@ -1,0 +1,111 @@
+//! The background work: follows the ledger and the settings, keeps a heartbeat task for each peer and seed peer, and
+//! saves the address book.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bizra_proto::v1::SyncState;
+use tokio::sync::watch;
+use tokio::task::{AbortHandle, JoinHandle, JoinSet, spawn_blocking};
+
+use super::heartbeat::{follow_peer, follow_seed};
+use super::membership::Membership;
+use super::{Key, Peering, file};
+use crate::configuration::Configuration;
+use crate::p2p::{Connector, NetworkHandle, PeerId, Throttle};
+use crate::state::LedgerReader;
+
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// The running tasks. They end when the node stops.
+pub struct PeeringTasks(pub(super) JoinHandle<()>);
+
+impl PeeringTasks {
+    /// Waits until the tasks have released the database.
+    pub async fn join(self) {
+        // A panic was already logged.
+        let _ = self.0.await;
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Target {
+    Peer(PeerId, Key),
+    Seed(String),
+}
+
+pub(super) struct Worker {
+    pub(super) peering: Peering,
+    pub(super) network: NetworkHandle,
+    pub(super) connector: Connector,
+    pub(super) ledger: LedgerReader,
+    pub(super) configuration: watch::Receiver<Configuration>,
+}
+
+impl Worker {
+    pub(super) async fn run(self, mut stopping: watch::Receiver<bool>) {
+        let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::<Target, AbortHandle>::new());
+        let (warning, mut saved_version) = (Throttle::default(), 0);
+        loop {
+            let outcome = self.refresh().await.and(self.save(&mut saved_version).await);
+            if let Some(error) = outcome.err().filter(|_| warning.allows()) {
+                tracing::warn!("{error}");
+            }
+            let targets = self.targets();
+            running.extract_if(.., |target, _| !targets.contains(target)).for_each(|(_, task)| task.abort());
+            while tasks.try_join_next().is_some() {}
+            for target in targets {
+                running.entry(target.clone()).or_insert_with(|| {
+                    let (peering, connector) = (self.peering.clone(), self.connector.clone());
+                    match target {
+                        Target::Peer(peer, key) => tasks.spawn(follow_peer(peering, connector, peer, key)),
+                        Target::Seed(address) => tasks.spawn(follow_seed(peering, connector, address)),
+                    }
+                });
+            }
+            if tokio::time::timeout(INTERVAL, stopping.wait_for(|stop| *stop)).await.is_ok() {
+                return;
+            }
+        }
+    }
+
+    async fn refresh(&self) -> Result<(), String> {
+        let (status, ledger) = (self.peering.0.status.current(), self.ledger.clone());
+        let (epoch, is_in_sync) = (status.epoch, status.sync_state() == SyncState::InSync);
+        let membership = spawn_blocking(move || Membership::read(&ledger, epoch)).await;
+        let membership = membership.map_err(|error| error.to_string())?;
+        let membership = membership.map_err(|error| format!("cannot read the validator sets: {error}"))?;
+        let settings = self.configuration.borrow().peering.clone().unwrap_or_default();
+        self.peering.with(|state| {
+            (state.membership, state.settings, state.is_in_sync) = (membership, settings, is_in_sync);
+            state.refresh();
+        });
+        Ok(())
+    }
+
+    async fn save(&self, saved_version: &mut u64) -> Result<(), String> {
+        let changed = self.peering.with(|state| {
+            let version = state.book.version();
+            (version != *saved_version).then(|| (version, state.book.since(0)))
+        });
+        let Some((version, records)) = changed else { return Ok(()) };
+        let path = self.peering.0.file.clone();
+        let saved = spawn_blocking(move || file::write(&path, &records)).await.map_err(|error| error.to_string())?;
+        saved.map_err(|error| format!("cannot save {}: {error}", self.peering.0.file.display()))?;
+        *saved_version = version;
+        Ok(())
+    }
+
+    /// The seed peers, the remote peers, and the local peers that vote or have an address record.
+    fn targets(&self) -> Vec<Target> {
+        let peers = self.network.peers();
+        self.peering.with(|state| {
+            let has_heartbeat = |key: &Key| {
+                state.book.get(key).is_some() || state.membership.members().any(|member| member.consensus_key == *key)
+            };
+            let peers =
+                peers.iter().filter_map(|peer| Some(Target::Peer(peer.id, peer.public_key.filter(has_heartbeat)?)));
+            peers.chain(state.settings.seeds.iter().cloned().map(Target::Seed)).collect()
+        })
+    }
+}
