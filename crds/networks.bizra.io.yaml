@@ -1055,6 +1055,9 @@ spec:
                     x-kubernetes-list-map-keys:
                     - address
                     x-kubernetes-list-type: map
+                  external:
+                    description: If true, the operator creates no genesis. It offers this Network's validators and accounts for a genesis ceremony, and waits for `kubectl bizra join`. Requires `spec.peering`.
+                    type: boolean
                   parameters:
                     description: Ledger parameters at height 0. Owners with more than two thirds of the voting power can change them on the chain, except for the epoch length.
                     properties:
@@ -1165,6 +1168,30 @@ spec:
                 maxLength: 512
                 minLength: 1
                 type: string
+              members:
+                description: Owners in other clusters. The operator votes for their power limits, and the validators admit their nodes. Removing an entry changes no limit; to expel a member, set its `powerMax` to 0 first.
+                items:
+                  description: An owner in another cluster or organization.
+                  properties:
+                    owner:
+                      description: 'Address of the owner: `bizra1…`, or 64 lowercase hex digits.'
+                      maxLength: 64
+                      pattern: ^([0-9a-f]{64}|bizra1[02-9ac-hj-np-z]{58})$
+                      type: string
+                    powerMax:
+                      description: The most voting power that the owner's validator may have. With 0, its nodes may only follow the chain.
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                  required:
+                  - owner
+                  - powerMax
+                  type: object
+                maxItems: 128
+                type: array
+                x-kubernetes-list-map-keys:
+                - owner
+                x-kubernetes-list-type: map
               minimumFee:
                 default: '0'
                 description: Lowest fee that a transaction must pay, in base units, as a decimal string of at most 18 digits. The validator operations and votes of members and approved owners are exempt. It takes effect in the same way as `admission`.
@@ -1441,6 +1468,46 @@ spec:
                 x-kubernetes-validations:
                 - message: a key is not valid; use an optional prefix such as example.com/, followed by at most 63 letters, digits, '-', '_' and '.', starting and ending with a letter or digit
                   rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+              peering:
+                description: Connects the validators to those of other clusters. If unset, the chain is confined to this Network, and no port is opened for other clusters. Setting or removing it restarts the nodes one at a time.
+                properties:
+                  advertiseAddress:
+                    description: The `host:port` at which other clusters reach a validator. `{node}` stands for the node's name, and `{port}` for the Service's port or node port. Defaults to the address of the load balancer, of the pod's host, or of the Service.
+                    maxLength: 180
+                    pattern: ^(([-.A-Za-z0-9]|\{node\})+|\[[0-9A-Fa-f:]+\]):([1-9][0-9]{0,4}|\{port\})$
+                    type: string
+                  allowedCIDRs:
+                    description: CIDR ranges of the other members. The load balancers and the network policy admit only these, and the nodes may connect only to these. If unset, all addresses are allowed in both directions.
+                    items:
+                      maxLength: 49
+                      pattern: ^[0-9A-Fa-f.:]+/[0-9]{1,3}$
+                      type: string
+                    maxItems: 64
+                    type: array
+                  annotations:
+                    additionalProperties:
+                      maxLength: 1024
+                      type: string
+                    description: Annotations of the Services, for load balancers. In a value, `{node}` stands for the node's name.
+                    maxProperties: 32
+                    type: object
+                  seeds:
+                    description: '`host:port` addresses of other members'' validators, from which the nodes learn all other addresses. One is enough.'
+                    items:
+                      maxLength: 255
+                      pattern: ^([-.A-Za-z0-9]+|\[[0-9A-Fa-f:]+\]):[1-9][0-9]{0,4}$
+                      type: string
+                    maxItems: 16
+                    type: array
+                  type:
+                    default: LoadBalancer
+                    description: How each validator's Service, `<node>-peering`, is published. A load balancer must pass TCP through.
+                    enum:
+                    - LoadBalancer
+                    - NodePort
+                    - External
+                    type: string
+                type: object
               pod:
                 default: {}
                 description: Labels and annotations added to the pod.
@@ -1921,12 +1988,10 @@ spec:
                 type: integer
               validators:
                 default: 4
-                description: Number of validators, all with the same initial voting power. A network of 3f + 1 validators tolerates f faults. After genesis, validators join and leave one at a time through transactions from their owners, and the highest ordinal leaves first. `Validator` objects that users create are not counted.
+                description: Number of validators, all with the same initial voting power. A network of 3f + 1 validators tolerates f faults. After genesis, validators join and leave one at a time through transactions from their owners, and the highest ordinal leaves first. `Validator` objects that users create are not counted. The minimum is 4, or 1 with `peering`.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: a network needs at least four validators to tolerate one fault; set spec.validators to 4 or more, or spec.activity to Hibernated to stop all pods temporarily
-                  rule: self >= 4
                 - message: a Network manages at most 31 validators; set spec.validators to 31 or less
                   rule: self <= 31
             required:
@@ -1939,6 +2004,11 @@ spec:
               rule: self.genesis == oldSelf.genesis
             - message: validators cannot be archives, because they must remain repairable; set archive on a NodePool instead
               rule: '!has(self.archive) || !self.archive'
+            - fieldPath: .validators
+              message: a network needs at least four validators to tolerate one fault; set spec.validators to 4 or more, or spec.activity to Hibernated to stop all pods temporarily (with spec.peering, one is enough)
+              rule: self.validators >= 4 || (has(self.peering) && self.validators >= 1)
+            - message: a member of a chain with an external genesis must connect to the other members; set spec.peering
+              rule: has(self.peering) || !has(self.genesis.external) || !self.genesis.external
             - message: validators get no access to a bucket; set spec.backup, from which `kubectl bizra recover` restores, or set restore on a NodePool
               rule: '!has(self.restore)'
             - message: spec.genesisHash cannot change once it is set; set it back, or delete the Network (its data is kept by default) and create it again
@@ -2145,6 +2215,71 @@ spec:
                 description: Namespace of the operator that manages this network. Other operators ignore the network.
                 maxLength: 63
                 type: string
+              peering:
+                description: This cluster's part in a chain across several clusters, and the state of the other members.
+                properties:
+                  addresses:
+                    description: Addresses of this cluster's validators. Other members can list them in `spec.peering.seeds`.
+                    items:
+                      maxLength: 1024
+                      type: string
+                    maxItems: 128
+                    type: array
+                  localPower:
+                    default: ''
+                    description: Voting power of this cluster, as a decimal string.
+                    maxLength: 1024
+                    type: string
+                  memberFile:
+                    description: The member file for the genesis ceremony, until the genesis is imported. `kubectl bizra export-member` prints it.
+                    maxLength: 262144
+                    type: string
+                  members:
+                    description: The nodes of other clusters, as this cluster's validators see them.
+                    items:
+                      description: A node of another cluster.
+                      properties:
+                        message:
+                          description: Why it is not available.
+                          maxLength: 1024
+                          type: string
+                        name:
+                          description: Its name, which its owner chooses. Only the owner identifies a member.
+                          maxLength: 1024
+                          type: string
+                        owner:
+                          description: Address of its owner; empty if unknown.
+                          maxLength: 1024
+                          type: string
+                        power:
+                          description: Its voting power, as a decimal string.
+                          maxLength: 1024
+                          type: string
+                        state:
+                          description: '`Available`, `Stopping`, `NotReady`, `NoInbound` or `Unreachable`.'
+                          maxLength: 1024
+                          type: string
+                      required:
+                      - name
+                      - owner
+                      - power
+                      - state
+                      type: object
+                    maxItems: 128
+                    type: array
+                  owners:
+                    description: Owners of this cluster's validators. Other members list them in `spec.members`.
+                    items:
+                      maxLength: 1024
+                      type: string
+                    maxItems: 128
+                    type: array
+                  remotePowerInSync:
+                    default: ''
+                    description: Voting power of the other clusters that is in sync and connected, as a decimal string.
+                    maxLength: 1024
+                    type: string
+                type: object
               permit:
                 description: Permit for the single node that may be down for a planned change.
                 properties:

@@ -60,6 +60,20 @@ tests:
         eval_time: 16m
         exp_samples: [{labels: '{alertname="BizraChainNoMargin"}', value: 1}]
 
+  - name: a member counts the validators of the other clusters
+    interval: 30s
+    input_series:
+      - {series: 'bizra_operator_leader', values: 1x100}
+      - {series: 'bizra_power{namespace="a",network="n",pod="n-v0"}', values: 1x100}
+      - {series: 'bizra_total_power{namespace="a",network="n",pod="n-v0"}', values: 4x100}
+      - {series: 'bizra_ready{namespace="a",network="n",pod="n-v0"}', values: 1x100}
+      - {series: 'bizra_peering_available_power{namespace="a",network="n",pod="n-v0"}', values: 4x20 3x80}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 14m, exp_samples: []}
+      - expr: *firing
+        eval_time: 16m
+        exp_samples: [{labels: '{alertname="BizraChainNoMargin"}', value: 1}]
+
   - name: one in five transactions takes longer than half a second
     interval: 30s
     input_series:

@@ -106,6 +106,10 @@ pub struct BizraNodeStatus {
     /// Number of connected peers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peers: Option<i32>,
+    /// The address that the node advertises to other clusters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 255))]
+    pub peering_address: Option<String>,
     /// Version of the running binary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]

@@ -8,6 +8,7 @@ mod modes;
 mod network;
 mod node_pool;
 mod node_template;
+mod peering;
 mod projection;
 mod reference;
 mod schema;
@@ -32,6 +33,7 @@ pub use node_template::{
     AccessMode, AutoGrowSpec, HostSpread, ImageSpec, NodeTemplate, PodMetadataSpec, PullPolicy, RetentionSpec,
     SecretReference, StorageSpec,
 };
+pub use peering::{MemberSpec, PeeringSpec, PeeringStatus, PeeringType, RemoteNodeStatus};
 pub use projection::{ProjectionSink, ProjectionSpec};
 pub use reference::reference;
 pub use schema::definitions;
@@ -103,6 +105,8 @@ pub mod condition {
     pub const PROJECTIONS_READY: &str = "ProjectionsReady";
     /// The backup can restore a recent block, and the owner keys. Present only if the spec has a backup.
     pub const BACKUP_CURRENT: &str = "BackupCurrent";
+    /// The validators are connected to those of the other clusters.
+    pub const PEERING_READY: &str = "PeeringReady";
     /// A field of the spec has no effect. The message names it and gives the remedy. Present only while true.
     pub const SETTINGS_IGNORED: &str = "SettingsIgnored";
     /// One host or zone runs validators with at least a third of the power, so losing it halts the chain. Present only

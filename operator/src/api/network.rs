@@ -17,7 +17,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Activity, BackupStatus, GatewaySpec, NodeTemplate, ProjectionSpec, Reconciliation,
+    Activity, BackupStatus, GatewaySpec, MemberSpec, NodeTemplate, PeeringSpec, PeeringStatus, ProjectionSpec,
+    Reconciliation,
     schema::{ENDPOINT, OBJECT_NAME},
 };
 
@@ -61,6 +62,15 @@ pub(super) const COLUMNS: &[(&str, &str, &str)] = &[
         "message": "validators cannot be archives, because they must remain repairable; set archive on a NodePool instead"
     },
     {
+        "rule": "self.validators >= 4 || (has(self.peering) && self.validators >= 1)",
+        "fieldPath": ".validators",
+        "message": "a network needs at least four validators to tolerate one fault; set spec.validators to 4 or more, or spec.activity to Hibernated to stop all pods temporarily (with spec.peering, one is enough)"
+    },
+    {
+        "rule": "has(self.peering) || !has(self.genesis.external) || !self.genesis.external",
+        "message": "a member of a chain with an external genesis must connect to the other members; set spec.peering"
+    },
+    {
         "rule": "!has(self.restore)",
         "message": "validators get no access to a bucket; set spec.backup, from which `kubectl bizra recover` restores, or set restore on a NodePool"
     },
@@ -83,13 +93,10 @@ pub struct NetworkSpec {
 
     /// Number of validators, all with the same initial voting power. A network of 3f + 1 validators tolerates f faults.
     /// After genesis, validators join and leave one at a time through transactions from their owners, and the highest
-    /// ordinal leaves first. `Validator` objects that users create are not counted.
+    /// ordinal leaves first. `Validator` objects that users create are not counted. The minimum is 4, or 1 with
+    /// `peering`.
     #[serde(default = "default_validators")]
     #[schemars(extend("x-kubernetes-validations" = [
-        {
-            "rule": "self >= 4",
-            "message": "a network needs at least four validators to tolerate one fault; set spec.validators to 4 or more, or spec.activity to Hibernated to stop all pods temporarily"
-        },
         {
             "rule": "self <= 31",
             "message": "a Network manages at most 31 validators; set spec.validators to 31 or less"
@@ -107,6 +114,17 @@ pub struct NetworkSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64), regex(pattern = r"^[0-9a-f]{64}$"))]
     pub genesis_hash: Option<String>,
+
+    /// Connects the validators to those of other clusters. If unset, the chain is confined to this Network, and no port
+    /// is opened for other clusters. Setting or removing it restarts the nodes one at a time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peering: Option<PeeringSpec>,
+
+    /// Owners in other clusters. The operator votes for their power limits, and the validators admit their nodes.
+    /// Removing an entry changes no limit; to expel a member, set its `powerMax` to 0 first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 128), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["owner"]))]
+    pub members: Vec<MemberSpec>,
 
     /// How validators gain voting power. With `Approval`, owners with more than two thirds of the power must approve
     /// it, and the operator votes for every `Validator` of this network. With `Stake`, any account that reserves a
@@ -287,6 +305,10 @@ fn default_soak() -> i32 {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct GenesisSpec {
+    /// If true, the operator creates no genesis. It offers this Network's validators and accounts for a genesis
+    /// ceremony, and waits for `kubectl bizra join`. Requires `spec.peering`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub external: bool,
     /// Accounts that are funded at height 0.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1000), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["address"]))]
@@ -309,7 +331,7 @@ fn default_spare_validators() -> i32 {
 
 impl Default for GenesisSpec {
     fn default() -> Self {
-        Self { accounts: Vec::new(), spare_validators: default_spare_validators(), parameters: None }
+        Self { external: false, accounts: Vec::new(), spare_validators: default_spare_validators(), parameters: None }
     }
 }
 
@@ -594,6 +616,9 @@ pub struct NetworkStatus {
     /// What the backup can restore, as last reported by the backup node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupStatus>,
+    /// This cluster's part in a chain across several clusters, and the state of the other members.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peering: Option<PeeringStatus>,
     /// Conditions, by type.
     #[serde(default)]
     pub conditions: Vec<Condition>,

@@ -13,6 +13,7 @@ use bizra_operator::plugin::{
     ask,
     complete::complete,
     connection::Connection,
+    consortium,
     doctor::{Findings, doctor},
     logs::{Line, Selection, logs},
     order::{CommandError, fence, restart, unfence},
@@ -140,6 +141,31 @@ enum Command {
         /// Directory that `bizra-node backup fetch` wrote, with the decrypted seed in `owners.seed`.
         #[arg(value_name = "DIR")]
         bundle: PathBuf,
+        /// Namespace of the operator, which keeps the seed.
+        #[arg(long, value_name = "NAMESPACE", default_value = "bizra-system")]
+        operator_namespace: String,
+    },
+    /// Print a Network's member file, from which the founders of a chain create its genesis.
+    ///
+    /// The file holds only public data. The Network must have `spec.genesis.external` and wait for its genesis.
+    ExportMember {
+        /// Name of the Network.
+        #[arg(value_parser = arguments::network)]
+        network: String,
+    },
+    /// Import the genesis of a chain that spans several clusters.
+    ///
+    /// For a founder, the command first checks that the genesis contains the Network's member file unchanged.
+    Join {
+        /// Name of the Network.
+        #[arg(value_parser = arguments::network)]
+        network: String,
+        /// The chain's genesis file.
+        #[arg(value_name = "GENESIS")]
+        genesis: PathBuf,
+        /// Also import this member's owners' seed from a file, to rebuild the member after the loss of its cluster.
+        #[arg(long, value_name = "FILE")]
+        owner_seed: Option<PathBuf>,
         /// Namespace of the operator, which keeps the seed.
         #[arg(long, value_name = "NAMESPACE", default_value = "bizra-system")]
         operator_namespace: String,
@@ -389,6 +415,13 @@ impl Cli {
             Command::Restore { network, bundle, operator_namespace } => {
                 let imported = restore::import(&client, (&namespace, &network), &operator_namespace, &bundle).await?;
                 print(&restore::show(&network, &imported));
+            }
+            Command::ExportMember { network } => {
+                print(&(consortium::export_member(&client, (&namespace, &network)).await? + "\n"));
+            }
+            Command::Join { network, genesis, owner_seed, operator_namespace } => {
+                let seed = owner_seed.as_deref().map(|file| (file, operator_namespace.as_str()));
+                print(&consortium::join(&client, (&namespace, &network), &genesis, seed).await?);
             }
             Command::Recover { network, out, until, timeout } => {
                 let options = SurveyOptions { timeout, until, progress: |line| eprintln!("{line}") };

@@ -10,7 +10,7 @@ use super::caches::CachedKind;
 use crate::{api::condition, runtime::Change};
 
 /// Condition types and statuses that indicate a fault that will not clear on its own, or not soon.
-const FAULTS: [(&str, &str); 7] = [
+const FAULTS: [(&str, &str); 8] = [
     (condition::QUORUM_SAFE, "False"),
     (condition::STALLED, "True"),
     (condition::DEGRADED, "True"),
@@ -18,6 +18,7 @@ const FAULTS: [(&str, &str); 7] = [
     (condition::GATEWAY_READY, "False"),
     (condition::PROJECTIONS_READY, "False"),
     (condition::BACKUP_CURRENT, "False"),
+    (condition::PEERING_READY, "False"),
 ];
 
 /// Updates the gauge from an object's conditions. `conditions` returns an empty slice for kinds that have none.

@@ -130,6 +130,7 @@ pub(crate) fn node_observed() -> bizra_node::observe::Observed {
         keepers: Vec::new(),
         backups: Vec::new(),
         key_rotator: None,
+        peering: bizra_node::peering::Parts::default(),
         replaced_by: None,
         pod: None,
         reported: ReportedStatus::Unknown("not asked yet".to_owned()),

@@ -104,7 +104,7 @@ pub async fn run(
         work_until(&context, &queues, &stop).await
     };
     let background = async {
-        tokio::join!(forward(changed, &queues), sweep(&context), gauge(&context, &queues));
+        tokio::join!(forward(changed, &context, &queues), sweep(&context), gauge(&context, &queues));
     };
     tokio::select! {
         result = working => result,
@@ -225,11 +225,12 @@ where
 }
 
 /// Enqueues the nodes whose reported status has changed.
-async fn forward(mut changed: mpsc::Receiver<NodeKey>, queues: &Queues) {
+async fn forward(mut changed: mpsc::Receiver<NodeKey>, context: &Context, queues: &Queues) {
     while let Some(key) = changed.recv().await {
         if planted::is(Bug::LossUnnoticed) {
             continue;
         }
+        queues.wake_network_of_peering(context, &key);
         queues.wake_node_now(key);
     }
     // The poller has exited. The controllers continue without it.

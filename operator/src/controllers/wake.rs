@@ -44,6 +44,15 @@ impl Queues {
         self.nodes.wake(key, Duration::ZERO);
     }
 
+    /// Enqueues the Network of a node that reports on other clusters. Those reports are not in the node's status.
+    pub(super) fn wake_network_of_peering(&self, context: &Context, key: &ObjectKey) {
+        let has_peering =
+            |node: &Arc<BizraNode>| node.status.as_ref().is_some_and(|status| status.peering_address.is_some());
+        if let Some(node) = context.caches.nodes.last_watched(key).filter(has_peering) {
+            self.network(&node.metadata, Some(&node.spec.network_ref.name));
+        }
+    }
+
     fn node(&self, metadata: &ObjectMeta, name: &str) {
         self.nodes.wake((metadata.namespace.clone().unwrap_or_default(), name.to_owned()), NODE_DELAY);
     }
@@ -316,7 +325,9 @@ impl Wakes for ConfigMap {
 
 impl Wakes for Service {
     fn wake(change: &Change<Self>, _: &Context, queues: &Queues) {
-        of_network(change, queues);
+        if !of_node(change, queues) {
+            of_network(change, queues);
+        }
     }
 }
 

@@ -35,6 +35,13 @@ pub fn of_network(spec: &NetworkSpec, genesis: Option<&Genesis>) -> Vec<String> 
             ignored(&format!("networkPolicy.{field}"), why);
         }
     }
+    for (index, _) in spec.members.iter().enumerate().filter(|(_, member)| member.parse().is_none()) {
+        ignored(&format!("members[{index}]"), "because its owner's address has a typo; copy it again");
+    }
+    let seeds = spec.peering.iter().flat_map(|peering| &peering.seeds);
+    for (index, _) in seeds.enumerate().filter(|(_, seed)| !crate::resources::peering::has_valid_port(seed)) {
+        ignored(&format!("peering.seeds[{index}]"), "because its port is above 65535; correct it");
+    }
     if policy.traces.is_some() && spec.traces_endpoint.is_none() {
         ignored("networkPolicy.traces", "without spec.tracesEndpoint; remove it, or set the endpoint");
     }

@@ -8,3 +8,4 @@ pub mod ignored;
 pub mod key_report;
 pub mod ownership;
 pub mod quorum;
+pub mod remote;

@@ -16,9 +16,12 @@ use bizra_proto::{
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
-use super::conditions::{Reason, find, is_true};
+use super::{
+    conditions::{Reason, find, is_true},
+    remote::RemoteView,
+};
 use crate::{
-    api::{BizraNode, Signing, condition},
+    api::{BizraNode, Network, Signing, condition},
     chain::reached,
     probe::ReportedStatus,
     resources::pod,
@@ -28,6 +31,12 @@ use crate::{
 /// A node that is more than this many blocks behind the height that over a third of the power has finalized is not in
 /// sync, regardless of what it reports.
 const BEHIND_BLOCKS: u64 = 64;
+
+/// The reason of `QuorumSafe` while a network with peering has no running validator that could tell.
+pub const NO_LOCAL_VALIDATOR: &str = "NoLocalValidator";
+
+/// Stands for the power of other clusters that is not available. It is not a valid node name.
+const OTHER_MEMBERS: &str = "other members";
 
 /// A node's contribution to the quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,6 +78,8 @@ pub enum Verdict {
     Safe,
     /// Not until other nodes are in sync.
     NotNow(Reason),
+    /// Not until nodes of other clusters are in sync, which this operator cannot bring about.
+    NotWithoutOthers(Reason),
     /// The node has so much power that there is never a quorum without it.
     Never(Reason),
 }
@@ -91,11 +102,11 @@ impl QuorumLoss {
 
 impl Verdict {
     /// True if the node may be taken down. An accepted quorum loss covers only a node that breaks the quorum on its
-    /// own. A node that is waiting for others must still wait.
+    /// own, or that waits for other clusters. A node that is waiting for others in its cluster must still wait.
     pub fn permits(&self, loss: QuorumLoss) -> bool {
         match self {
             Self::Safe => true,
-            Self::Never(_) => loss == QuorumLoss::Accepted,
+            Self::Never(_) | Self::NotWithoutOthers(_) => loss == QuorumLoss::Accepted,
             Self::NotNow(_) => false,
         }
     }
@@ -125,6 +136,8 @@ impl PodSummary {
 pub struct Census {
     voters: Vec<Voter>,
     total: u128,
+    /// True if other clusters hold a quorum, and no node of this one can report on them.
+    is_quorum_hidden: bool,
 }
 
 impl Census {
@@ -173,7 +186,30 @@ impl Census {
                 }
             }
         }
-        Self { voters, total }
+        Self { voters, total, is_quorum_hidden: false }
+    }
+
+    /// Adds the validators of other clusters, if the network has peering. Those that are not available count as
+    /// unknown.
+    #[must_use]
+    pub fn with_remote(mut self, remote: Option<&RemoteView>) -> Self {
+        let Some(remote) = remote else { return self };
+        self.voters.extend(remote.available().map(|node| Voter {
+            // A member chooses its nodes' names, so they must not be mistaken for local ones.
+            name: format!("@{}", node.public_key),
+            voting_state: VotingState::InSync,
+            power: node.power.into(),
+            height: node.finalized_height,
+        }));
+        let power = self.total.saturating_sub(self.voters.iter().map(|voter| voter.power).sum());
+        self.is_quorum_hidden = !remote.is_known && power * 3 > self.total * 2;
+        self.voters.push(Voter {
+            name: OTHER_MEMBERS.to_owned(),
+            voting_state: VotingState::Unknown,
+            power,
+            height: 0,
+        });
+        self
     }
 
     /// The node's contribution to the quorum.
@@ -205,7 +241,13 @@ impl Census {
     /// Whether the database of this node, which had finalized `height`, may be moved aside and resynced from peers
     /// (G4). A quorum without the node must be in sync at that height or above. The caller must ensure that only one
     /// node resyncs at a time.
+    ///
+    /// A member's only validator cannot report on the other clusters while it is down. It is repaired regardless, and
+    /// keeps its previous database.
     pub fn may_resync(&self, name: &str, height: u64) -> Verdict {
+        if self.is_quorum_hidden && self.voting_state(name) == VotingState::NotVoting {
+            return Verdict::Safe;
+        }
         let holds = |voter: &&Voter| {
             voter.name != name && voter.voting_state == VotingState::InSync && voter.height >= height.max(1)
         };
@@ -284,8 +326,15 @@ impl Census {
             self.total,
             out.join(", ")
         );
-        Verdict::NotNow(Reason::new("WaitingForQuorum", message))
+        let reason = Reason::new("WaitingForQuorum", message);
+        if out == [OTHER_MEMBERS] { Verdict::NotWithoutOthers(reason) } else { Verdict::NotNow(reason) }
     }
+}
+
+/// True if a quorum is in sync, or if only a repair in this cluster can show whether one is.
+pub fn is_presumed_safe(network: &Network) -> bool {
+    let safe = network.status.as_ref().and_then(|status| find(&status.conditions, condition::QUORUM_SAFE));
+    safe.is_some_and(|safe| safe.status == "True" || safe.reason == NO_LOCAL_VALIDATOR)
 }
 
 /// Derives a node's contribution to the quorum from the kubelet's report and its own. A node counts as fenced only if

@@ -1,4 +1,5 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
+use bizra_proto::v1::{Availability, PeeringNode};
 use serde_json::json;
 
 use super::*;
@@ -35,8 +36,47 @@ fn verdict(census: &Census) -> &'static str {
         Verdict::Safe => "Safe",
         Verdict::NotNow(reason) if reason.code == "PowersContradict" => "PowersContradict",
         Verdict::NotNow(_) => "NotNow",
+        Verdict::NotWithoutOthers(_) => "NotWithoutOthers",
         Verdict::Never(_) => "Never",
     }
+}
+
+/// Other clusters with one unit of power each, of which `available` are in sync at height 9. All use a local node's
+/// name.
+fn others(available: usize) -> RemoteView {
+    let node = |number: usize| PeeringNode {
+        node_name: "demo-v0".to_owned(),
+        public_key: number.to_string(),
+        power: 1,
+        finalized_height: 9,
+        availability: if number < available { Availability::Available } else { Availability::Stopping }.into(),
+        ..PeeringNode::default()
+    };
+    RemoteView { nodes: (0..3).map(node).collect(), is_known: true }
+}
+
+#[test]
+fn a_member_may_stop_only_while_the_other_clusters_have_a_quorum() {
+    let member = |remote: Option<&RemoteView>| census(vec![reporting(1, 4, 9)], Freshness::Live).with_remote(remote);
+    assert_eq!(verdict(&member(Some(&others(3)))), "Safe");
+    assert_eq!(verdict(&member(None)), "NotNow");
+    let waiting = member(Some(&others(2)));
+    assert_eq!(verdict(&waiting), "NotWithoutOthers");
+    assert!(waiting.may_stop("demo-v0").permits(QuorumLoss::Accepted));
+    assert!(waiting.may_have_quorum(), "an outage elsewhere must not look like one that this operator should repair");
+    assert_ne!(member(Some(&others(3))).may_resync("demo-v0", 10), Verdict::Safe, "the others lack its last block");
+}
+
+#[test]
+fn a_members_only_validator_is_repaired_although_it_cannot_report_on_the_others() {
+    let may_resync = |pods: &[Pod], remote: RemoteView| {
+        let statuses = [("demo-v0".to_owned(), reporting(1, 4, 9))].into();
+        let census = Census::take(None, &[&node(0)], pods, &statuses, Freshness::Polled);
+        census.with_remote(Some(&remote)).may_resync("demo-v0", 9) == Verdict::Safe
+    };
+    assert!(may_resync(&[], RemoteView::default()));
+    assert!(!may_resync(&[running(0)], RemoteView::default()), "it may be voting");
+    assert!(!may_resync(&[], others(2)), "another node of this cluster sees no quorum");
 }
 
 #[test]

@@ -94,7 +94,22 @@ pub fn agreed<T: PartialEq>(responses: Vec<(u64, T)>, total: u64) -> Result<T, L
     found.map(|(_, response)| response).ok_or(LedgerError::NoAgreement)
 }
 
+/// The weight of one node, and the total, with which a majority of `nodes` counts as more than a third. A member of a
+/// chain across clusters may have less than a third of the power, so it trusts the majority of its own validators.
+pub fn majority_weights(nodes: usize) -> (u64, u64) {
+    (2, 3 * nodes as u64)
+}
+
 impl Ledger {
+    /// Creates a client that accepts what a majority of these nodes report, regardless of their power.
+    pub fn of_own_nodes(mut nodes: Vec<LedgerNode>) -> Self {
+        let weights = majority_weights(nodes.len());
+        for node in &mut nodes {
+            (node.power, node.total_power) = weights;
+        }
+        Self::new(nodes)
+    }
+
     /// Creates a client that queries these nodes.
     pub fn new(voters: Vec<LedgerNode>) -> Self {
         Self { voters }
@@ -228,6 +243,14 @@ mod tests {
         assert_eq!(chosen(&[(1, 9)]), Err(LedgerError::TooFew));
         assert_eq!(chosen(&[(0, 9), (0, 9), (0, 9)]), Err(LedgerError::TooFew), "full nodes are not witnesses");
         assert_eq!(chosen(&[(1, 0), (1, 0)]), Err(LedgerError::TooFew));
+    }
+
+    #[test]
+    fn majority_weights_need_more_than_half_of_the_nodes() {
+        for (nodes, needed) in [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3)] {
+            let (weight, total) = majority_weights(nodes);
+            assert_eq!((1..=nodes).find(|count| agreed(vec![(weight, ()); *count], total).is_ok()), Some(needed));
+        }
     }
 
     #[test]

@@ -2,12 +2,12 @@
 //!
 //! No single node is trusted. A response counts only if nodes with more than a third of the power return it for the
 //! same finalized height, so at least one of them is honest. Powers are those of the keys that the nodes have proven
-//! ([`crate::chain`]).
+//! ([`crate::chain`]). With `spec.peering`, a majority of the Network's own validators in sync suffices instead.
 
 mod client;
 mod owner;
 
-pub use client::{Ledger, LedgerError, LedgerNode, OwnerQuery, agreed, prove_key};
+pub use client::{Ledger, LedgerError, LedgerNode, OwnerQuery, agreed, majority_weights, prove_key};
 pub use owner::{OwnerKey, OwnerKeyError, OwnerSeed, SEED};
 
 use std::collections::BTreeMap;

@@ -154,6 +154,24 @@ fn backup_risks(network: &Network) -> Vec<String> {
     undeclared.into_iter().chain(stale).collect()
 }
 
+/// Checks that the chain would survive the loss of this cluster, and that the cluster is connected to the others.
+fn peering_risks(network: &Network) -> Vec<String> {
+    let Some((status, peering)) = network.status.as_ref().and_then(|status| Some((status, status.peering.as_ref()?)))
+    else {
+        return Vec::new();
+    };
+    let [local, total] =
+        [&peering.local_power, &status.quorum.total_power].map(|power| power.parse::<u128>().unwrap_or(0));
+    let concentrated = (status.genesis_hash.is_some() && local > 0 && 3 * local >= total).then(|| {
+        format!("this cluster has power {local} of {total}, so its loss would halt the chain; spread the power over at least four clusters")
+    });
+    let ready = find(&status.conditions, condition::PEERING_READY).filter(|ready| ready.status == "False");
+    concentrated
+        .into_iter()
+        .chain(ready.map(|ready| format!("peering is not ready ({}): {}", ready.reason, ready.message)))
+        .collect()
+}
+
 /// Checks the specs of the network and its nodes.
 fn spec_findings(observed: &Observed) -> Vec<String> {
     let (spec, mut found) = (&observed.network.spec, Vec::new());
@@ -167,6 +185,7 @@ fn spec_findings(observed: &Observed) -> Vec<String> {
     found.extend(policy_risk(&observed.network));
     found.extend(unkept_history(observed));
     found.extend(backup_risks(&observed.network));
+    found.extend(peering_risks(&observed.network));
     if let Some(revision) = &spec.allow_quorum_loss_for {
         found.push(format!(
             "spec.allowQuorumLossFor lets revision {revision} stop the chain; remove it once that is rolled out"

@@ -16,6 +16,9 @@ pub struct NodeMetrics {
     pub power: Option<u64>,
     /// Power of all validators.
     pub total_power: Option<u64>,
+    /// Power that is in sync in all clusters, if the node has peering.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub available_power: Option<u64>,
     /// Signing state.
     pub signing: Option<String>,
     /// Total seconds without new blocks.
@@ -61,6 +64,7 @@ impl NodeMetrics {
             ready: value("bizra_ready")? > 0.0,
             power: whole("bizra_power"),
             total_power: whole("bizra_total_power"),
+            available_power: whole("bizra_peering_available_power").filter(|power| *power > 0),
             signing: labeled("bizra_signing_state").and_then(|line| label(line, "state")).map(ToOwned::to_owned),
             stalled_seconds: value("bizra_consensus_stalled_seconds_total"),
             certificate_not_after_seconds: whole("bizra_certificate_not_after_seconds")

@@ -59,6 +59,9 @@ pub struct NetworkHealth {
     pub power: Option<Power>,
     /// All nodes.
     pub nodes: Vec<NodeSample>,
+    /// The nodes of other clusters, as the operator last reported them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<crate::api::RemoteNodeStatus>,
 }
 
 /// Voting power of a network.
@@ -106,7 +109,10 @@ pub fn evaluate(network: &Network, nodes: &[Node], operator: &Operator) -> Netwo
     let mut verdict = Verdict::Well;
 
     let ready = samples.iter().filter(|sample| sample[1].ready).filter_map(|sample| sample[1].power);
-    let ready = ready.fold(0, u64::saturating_add);
+    // A validator with peering also counts those of the other clusters.
+    let available = samples.iter().filter_map(|sample| sample[1].available_power);
+    let ready = available.fold(ready.fold(0, u64::saturating_add), u64::max);
+    let members = status.peering.as_ref().map(|peering| peering.members.clone()).unwrap_or_default();
     let total = samples.iter().filter_map(|sample| sample[1].total_power).max();
     let power = total.filter(|total| *total > 0).map(|total| Power { ready, total });
     let power = power.or_else(|| reported_power(&status.quorum));
@@ -191,6 +197,7 @@ pub fn evaluate(network: &Network, nodes: &[Node], operator: &Operator) -> Netwo
         height,
         power,
         nodes: nodes.iter().map(node_sample).collect(),
+        members,
     }
 }
 

@@ -5,6 +5,7 @@ pub mod arguments;
 mod ask;
 pub mod complete;
 pub mod connection;
+pub mod consortium;
 pub mod doctor;
 mod figures;
 mod folder;

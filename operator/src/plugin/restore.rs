@@ -32,7 +32,7 @@ fn read(path: &Path) -> Result<Option<String>, CommandError> {
 }
 
 /// Returns true if the object is missing. Fails if it exists with other data.
-async fn is_missing<K>(client: &Client, wanted: &K) -> Result<bool, CommandError>
+pub(super) async fn is_missing<K>(client: &Client, wanted: &K) -> Result<bool, CommandError>
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned,
 {
@@ -50,17 +50,21 @@ where
     )))
 }
 
+/// True if the owners of this network's genesis validators derive from the seed.
+pub(super) fn owns_validators(seed: &OwnerSeed, network: &str, genesis: &Genesis) -> bool {
+    let mut own = genesis.validators.iter().filter(|one| names::validator_ordinal(network, &one.name).is_some());
+    own.all(|one| one.owner == Some(seed.owner(&one.name).address().to_string()))
+}
+
 /// Reads the seed, and checks that it belongs to this genesis.
-fn read_seed(bundle: &Path, genesis: &Genesis) -> Result<Option<OwnerSeed>, CommandError> {
+fn read_seed(bundle: &Path, network: &str, genesis: &Genesis) -> Result<Option<OwnerSeed>, CommandError> {
     let (path, encrypted) = (bundle.join(SEED), bundle.join("owners.age"));
     let Some(text) = read(&path)?.map(zeroize::Zeroizing::new) else {
         let (path, file) = (path.display(), encrypted.display());
         let decrypt = format!("{path} is missing; run: age --decrypt --identity KEY --output {path} {file}");
         return if encrypted.exists() { Err(CommandError::Refused(decrypt)) } else { Ok(None) };
     };
-    let owns_all = |seed: &OwnerSeed| {
-        genesis.validators.iter().all(|one| one.owner == Some(seed.owner(&one.name).address().to_string()))
-    };
+    let owns_all = |seed: &OwnerSeed| owns_validators(seed, network, genesis);
     let wrong = || CommandError::Refused(format!("{} is not the seed of the owners in this genesis", path.display()));
     OwnerSeed::parse(text.trim()).filter(owns_all).map(Some).ok_or_else(wrong)
 }
@@ -80,12 +84,12 @@ pub async fn import(
     let file = std::fs::read_to_string(&path).map_err(|error| invalid(&error))?;
     let parsed = Genesis::parse(file.as_bytes()).map_err(|error| invalid(&error))?;
     let first = parsed.validators.first().map(|validator| validator.name.as_str()).unwrap_or_default();
-    if first != names::validator(network, 0) {
+    if parsed.validators.iter().all(|validator| validator.name != names::validator(network, 0)) {
         return Err(CommandError::Refused(format!(
             "the genesis names validator {first}, so it is not that of Network {network}; a Network must keep its name"
         )));
     }
-    let seed = read_seed(bundle, &parsed)?;
+    let seed = read_seed(bundle, network, &parsed)?;
     let secret =
         seed.map(|seed| owners::secret((namespace, network), &parsed.chain_id, operator_namespace, &seed.to_hex()));
     let genesis_hash = genesis::hash(&file);

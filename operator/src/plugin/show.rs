@@ -3,15 +3,17 @@
 use k8s_openapi::jiff::Timestamp;
 
 use super::{NetworkHealth, NodeMetrics, NodeSample, Power, Verdict};
+use crate::api::RemoteNodeStatus;
 
 const HEAD: [&str; 8] = ["NODE", "POWER", "READY", "HEIGHT", "BEHIND", "SIGNING", "VOLUME", "CERTIFICATE"];
+const MEMBER_HEAD: [&str; 5] = ["OTHER CLUSTERS", "POWER", "STATE", "OWNER", "CAUSE"];
 
 /// Placeholder for an unknown value.
 const UNKNOWN: &str = "?";
 
 /// Formats a two-line summary, the problems, and a table with one row per node.
 pub fn show(health: &NetworkHealth, now: Timestamp) -> String {
-    let NetworkHealth { network, chain_id, verdict, troubles, height, power, nodes } = health;
+    let NetworkHealth { network, chain_id, verdict, troubles, height, power, nodes, members } = health;
     let summary = match verdict {
         Verdict::Well => "healthy",
         Verdict::Trouble => "UNHEALTHY",
@@ -27,7 +29,14 @@ pub fn show(health: &NetworkHealth, now: Timestamp) -> String {
     lines.extend(troubles.iter().map(|problem| format!("! {problem}")));
     lines.push(String::new());
 
-    lines.join("\n") + "\n" + &table(&HEAD, nodes, |_, sample| metric_cells(sample, now).into())
+    let text = lines.join("\n") + "\n" + &table(&HEAD, nodes, |_, sample| metric_cells(sample, now).into());
+    if members.is_empty() {
+        return text;
+    }
+    let row = |one: &RemoteNodeStatus| {
+        [&one.name, &one.power, &one.state, &one.owner, &one.message].map(String::clone).into()
+    };
+    text + "\n" + &align(&MEMBER_HEAD, members.iter().map(row))
 }
 
 pub(super) fn or_unknown(value: Option<String>) -> String {
@@ -41,8 +50,12 @@ pub(super) fn table(head: &[&str], nodes: &[NodeSample], cells: impl Fn(&str, &N
         let cells = says.as_ref().map_or_else(unknown, |sample| cells(name, sample));
         [vec![name.clone()], cells].concat()
     };
+    align(head, nodes.iter().map(row))
+}
+
+fn align(head: &[&str], body: impl Iterator<Item = Vec<String>>) -> String {
     let mut rows = vec![head.iter().map(ToString::to_string).collect()];
-    rows.extend(nodes.iter().map(row));
+    rows.extend(body);
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..head.len()).map(width).collect();
     let line = |row: &Vec<String>| {

@@ -46,6 +46,7 @@ mod tests {
     #[test]
     fn rates_are_computed_from_two_samples() {
         let health = |metrics| NetworkHealth {
+            members: Vec::new(),
             network: "default/demo".to_owned(),
             chain_id: "demo-1".to_owned(),
             verdict: Verdict::Well,

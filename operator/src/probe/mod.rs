@@ -489,7 +489,15 @@ enum Keep {
 enum Significance<'a> {
     Unasked,
     Unknown,
-    Reported { sync_state: i32, signing_state: i32, power: Option<u64>, version: &'a str, genesis_hash: &'a str },
+    Reported {
+        sync_state: i32,
+        signing_state: i32,
+        power: Option<u64>,
+        version: &'a str,
+        genesis_hash: &'a str,
+        /// The availability and power of each node in other clusters.
+        remote: Vec<(i32, u64)>,
+    },
 }
 
 fn significance(reported: &ReportedStatus) -> Significance<'_> {
@@ -502,6 +510,12 @@ fn significance(reported: &ReportedStatus) -> Significance<'_> {
             power: (status.total_power > 0).then_some(status.power),
             version: &status.version,
             genesis_hash: &status.genesis_hash,
+            remote: status
+                .peering
+                .iter()
+                .flat_map(|all| &all.nodes)
+                .map(|node| (node.availability, node.power))
+                .collect(),
         },
     }
 }

@@ -19,9 +19,14 @@ use crate::{
 /// The number of pods with these powers that must stay available: all except as many of the most powerful as leave more
 /// than two thirds of the `total` power.
 pub fn min_available_validators(powers: &[u64], total: u128) -> i32 {
+    min_available_beside(powers, total, 0)
+}
+
+/// Like [`min_available_validators`], while the power `remote` is available in other clusters.
+pub fn min_available_beside(powers: &[u64], total: u128, remote: u128) -> i32 {
     let mut largest_first = powers.to_vec();
     largest_first.sort_unstable_by(|left, right| right.cmp(left));
-    let mut gone = total.saturating_sub(powers.iter().copied().map(u128::from).sum());
+    let mut gone = total.saturating_sub(powers.iter().copied().map(u128::from).sum::<u128>() + remote);
     let expendable = largest_first
         .iter()
         .take_while(|&&power| {
@@ -83,7 +88,7 @@ fn spec(selector: BTreeMap<String, String>, least: i32) -> PodDisruptionBudgetSp
 
 #[cfg(test)]
 mod tests {
-    use super::min_available_validators;
+    use super::{min_available_beside, min_available_validators};
 
     #[test]
     fn evictable_validators_hold_less_than_a_third() {
@@ -95,6 +100,11 @@ mod tests {
         assert_eq!(min_available_validators(&[2, 1, 1, 1], 5), 4);
         assert_eq!(min_available_validators(&[1; 3], 3), 3);
         assert_eq!(min_available_validators(&[], 0), 0);
+    }
+
+    #[test]
+    fn a_member_may_be_drained_only_while_the_other_clusters_have_a_quorum() {
+        assert_eq!([3, 2].map(|remote| min_available_beside(&[1], 4, remote)), [0, 1]);
     }
 
     #[test]

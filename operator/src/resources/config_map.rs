@@ -3,9 +3,10 @@
 use std::{collections::BTreeMap, path::Path};
 
 use bizra_proto::configuration::{
-    Configuration, ListenConfiguration, PeerConfiguration, RetentionConfiguration, SigningConfiguration,
-    SyncConfiguration, TlsConfiguration,
+    Configuration, ListenConfiguration, PeerConfiguration, PeeringConfiguration, RetentionConfiguration,
+    SigningConfiguration, SyncConfiguration, TlsConfiguration,
 };
+use bizra_transaction::NodeAuthorization;
 use k8s_openapi::{api::core::v1::ConfigMap, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use serde::Serialize;
 
@@ -35,14 +36,28 @@ pub fn has_retention(file: &str) -> bool {
 /// Marks the start of the follower list at the end of the file. A running node reloads this list too.
 const FOLLOWERS: &str = "\n# Nodes that follow.\n";
 
-/// The follower list; empty if there are no followers.
-pub fn followers(file: &str) -> &str {
-    file.split_once(FOLLOWERS).map_or("", |(_, followers)| followers)
+/// Opens section `[peering]`, which precedes the follower list. A running node reloads its keys, but opens or closes
+/// the port only when it starts.
+const PEERING: &str = "\n[peering]\n";
+
+/// The end of the file, which a running node reloads: the peering settings and the follower list.
+pub fn reloaded_part(file: &str) -> &str {
+    file.split_once(PEERING).or_else(|| file.split_once(FOLLOWERS)).map_or("", |(_, reloaded)| reloaded)
+}
+
+/// The node authorization in a configuration file.
+pub fn authorization(file: &str) -> Option<NodeAuthorization> {
+    let value = reloaded_part(file).lines().find_map(|line| line.strip_prefix("authorization = "))?;
+    NodeAuthorization::parse(value.trim_matches('"'))
 }
 
 /// The part of a configuration file whose change requires a new pod.
 pub fn pod_part(file: &str) -> String {
-    file.split_once(FOLLOWERS).map_or(file, |(before, _)| before).replace(FENCE, "")
+    let fixed = match file.split_once(PEERING) {
+        Some((before, _)) => format!("{before}{PEERING}"),
+        None => file.split_once(FOLLOWERS).map_or(file, |(before, _)| before).to_owned(),
+    };
+    fixed.replace(FENCE, "")
 }
 
 /// Key of a node's certificate. The schema rejects node names that would collide with the key of a CA certificate.
@@ -62,6 +77,8 @@ pub struct Neighbors<'a> {
     pub validators: &'a [String],
     /// Its other peers: all full nodes for a validator or an archive, and otherwise the archives.
     pub followers: &'a [String],
+    /// The peers whose height it trusts, because it reaches too little of the voting power to ask a third.
+    pub upstreams: &'a [String],
 }
 
 /// The process settings from the specs of a node and its Network.
@@ -75,6 +92,8 @@ pub struct NodeSettings<'a> {
     pub retention: Option<&'a RetentionSpec>,
     /// Whether it replays the chain from the genesis.
     pub archive: bool,
+    /// Its connections to other clusters.
+    pub peering: Option<&'a PeeringConfiguration>,
 }
 
 /// Text of a node's configuration file.
@@ -92,6 +111,7 @@ pub fn node_file(
         let peer = |name: &String| PeerConfiguration {
             name: name.clone(),
             address: format!("{}:{}", names::host(name, network, namespace), bizra_proto::port::PEER),
+            upstream: neighbors.upstreams.contains(name),
         };
         others.map(peer).collect()
     };
@@ -107,11 +127,12 @@ pub fn node_file(
         allowed_origins: settings.allowed_origins.to_vec(),
         history: None,
         traces: None,
-        tls: TlsConfiguration {
+        peering: None,
+        tls: Some(TlsConfiguration {
             certificate_file: certificates.join(certificate_key(node)),
             ca_file: certificates.join(AUTHORITY),
             operator_ca_file: certificates.join(OPERATOR_AUTHORITY),
-        },
+        }),
         listen: ListenConfiguration::default(),
         retention: settings.retention.map_or_else(RetentionConfiguration::default, |retention| {
             match retention.blocks {
@@ -124,6 +145,10 @@ pub fn node_file(
         sync: SyncConfiguration { snapshot: !settings.archive, ..SyncConfiguration::default() },
         peers: peers(neighbors.validators),
     })?;
+    if let Some(peering) = settings.peering {
+        text.push_str(PEERING);
+        text.push_str(&toml::to_string(peering)?);
+    }
     let followers = peers(neighbors.followers);
     if !followers.is_empty() {
         text.push_str(FOLLOWERS);
@@ -171,13 +196,16 @@ mod tests {
     use super::*;
 
     fn file_of(followers: &[&str], signing: Signing) -> String {
-        file_with(followers, NodeSettings { signing, allowed_origins: &[], retention: None, archive: false })
+        file_with(
+            followers,
+            NodeSettings { signing, allowed_origins: &[], retention: None, archive: false, peering: None },
+        )
     }
 
     fn file_with(followers: &[&str], settings: NodeSettings<'_>) -> String {
         let validators = ["demo-v0", "demo-v1"].map(str::to_owned);
         let followers: Vec<String> = followers.iter().map(|name| (*name).to_owned()).collect();
-        let neighbors = Neighbors { validators: &validators, followers: &followers };
+        let neighbors = Neighbors { validators: &validators, followers: &followers, upstreams: &[] };
         node_file("demo-v0", "default", "demo", "uid-1", neighbors, settings).unwrap()
     }
 
@@ -205,6 +233,7 @@ address = "demo-v1.demo-nodes.default.svc:7100"
     fn retention_is_written_to_the_node_file() {
         let retention = RetentionSpec { blocks: Some(50_000), fit: false };
         let settings = NodeSettings {
+            peering: None,
             signing: Signing::Allowed,
             allowed_origins: &[],
             retention: Some(&retention),
@@ -225,10 +254,10 @@ address = "demo-v1.demo-nodes.default.svc:7100"
         let fenced = file_of(&["reader-0"], Signing::Fenced);
         assert!(is_fenced(&fenced) && !is_fenced(&file));
         assert_eq!(
-            followers(&fenced),
+            reloaded_part(&fenced),
             "[[peers]]\nname = \"reader-0\"\naddress = \"reader-0.demo-nodes.default.svc:7100\"\n"
         );
-        assert_eq!((pod_part(&fenced), followers(&file)), (file.clone(), ""));
+        assert_eq!((pod_part(&fenced), reloaded_part(&file)), (file.clone(), ""));
         assert_eq!(file_of(&["demo-v0"], Signing::Allowed), file, "a node does not follow itself");
         let names: Vec<String> = toml::from_str::<toml::Table>(&fenced).unwrap()["peers"]
             .as_array()
@@ -237,5 +266,31 @@ address = "demo-v1.demo-nodes.default.svc:7100"
             .map(|peer| peer["name"].as_str().unwrap().to_owned())
             .collect();
         assert_eq!(names, ["demo-v1", "reader-0"]);
+    }
+
+    #[test]
+    fn peering_restarts_a_pod_only_when_it_is_turned_on_or_off() {
+        let file = |followers, peering| {
+            let settings = NodeSettings {
+                signing: Signing::Allowed,
+                allowed_origins: &[],
+                retention: None,
+                archive: false,
+                peering,
+            };
+            file_with(followers, settings)
+        };
+        let signed = NodeAuthorization::sign(&[1; 32].into(), bizra_simplex::types::Digest([2; 32]), &[3; 32], 4);
+        let (seeds, text) = (vec!["b.example:7101".to_owned()], Some(signed.to_string()));
+        let (empty, full) = (
+            PeeringConfiguration::default(),
+            PeeringConfiguration { seeds, authorization: text, ..Default::default() },
+        );
+        let changed = file(&["reader"], Some(&full));
+        assert_eq!(pod_part(&changed), pod_part(&file(&[], Some(&empty))));
+        assert_ne!(pod_part(&changed), pod_part(&file(&["reader"], None)));
+        assert_eq!(authorization(&changed), Some(signed));
+        let read: Configuration = toml::from_str(&changed).unwrap();
+        assert_eq!((read.peering.as_ref(), read.peers.last().unwrap().name.as_str()), (Some(&full), "reader"));
     }
 }

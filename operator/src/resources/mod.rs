@@ -12,6 +12,7 @@ pub mod names;
 pub mod network_policy;
 pub mod node;
 pub mod owners;
+pub mod peering;
 pub mod platform;
 pub mod pod;
 pub mod projection;

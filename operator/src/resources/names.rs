@@ -31,7 +31,15 @@ pub fn ordinal(pool: &str, node: &str) -> Option<i32> {
 /// The name of a node's replacement with this number. A name that would be too long for a host name is shortened with a
 /// hash.
 pub fn replacement(node: &str, number: u32) -> String {
-    let suffix = format!("-r{number}");
+    with_suffix(node, &format!("-r{number}"))
+}
+
+/// The Service through which other clusters reach a node.
+pub fn peering_service(node: &str) -> String {
+    with_suffix(node, "-peering")
+}
+
+fn with_suffix(node: &str, suffix: &str) -> String {
     if node.len() + suffix.len() <= HOST_LENGTH_MAX {
         return format!("{node}{suffix}");
     }

@@ -54,6 +54,13 @@ pub fn network_policy(
     ingress.extend(monitoring(network));
     let mut egress = vec![to(Some(nodes()), &[bizra_proto::port::PEER]), resolvers()];
     egress.extend(traces(network));
+    // The other members choose their own ports. An invalid range admits nothing.
+    if let Some(members) = other_members(network).map(|ranges| (!ranges.is_empty()).then(|| valid_peers(&ranges)))
+        && members != Some(Vec::new())
+    {
+        ingress.push(from(members.clone(), &[bizra_proto::port::PEERING]));
+        egress.push(NetworkPolicyEgressRule { to: members, ports: Some(vec![any_tcp_port()]) });
+    }
     let spec = NetworkPolicySpec {
         pod_selector: Some(selector(labels::selector(name))),
         policy_types: Some(vec!["Ingress".to_owned(), "Egress".to_owned()]),
@@ -86,14 +93,26 @@ pub fn clients_policy(
 pub fn buckets_policy(network: &Network, name: &str, namespace: &str) -> NetworkPolicy {
     let mut selected = labels::selector(name);
     selected.insert(labels::BUCKET.to_owned(), "true".to_owned());
-    let any_port = NetworkPolicyPort { protocol: Some("TCP".to_owned()), port: None, end_port: None };
     let spec = NetworkPolicySpec {
         pod_selector: Some(selector(selected)),
         policy_types: Some(vec!["Egress".to_owned()]),
         ingress: None,
-        egress: Some(vec![NetworkPolicyEgressRule { to: None, ports: Some(vec![any_port]) }]),
+        egress: Some(vec![NetworkPolicyEgressRule { to: None, ports: Some(vec![any_tcp_port()]) }]),
     };
     policy(network, names::backup(name), name, namespace, spec)
+}
+
+/// The address ranges of the other clusters, which are empty for all addresses. `None` without peering.
+fn other_members(network: &Network) -> Option<Vec<NetworkPolicyPeer>> {
+    let range = |cidr: &String| NetworkPolicyPeer {
+        ip_block: Some(IPBlock { cidr: cidr.clone(), except: None }),
+        ..NetworkPolicyPeer::default()
+    };
+    Some(network.spec.peering.as_ref()?.allowed_cidrs.iter().map(range).collect())
+}
+
+fn any_tcp_port() -> NetworkPolicyPort {
+    NetworkPolicyPort { protocol: Some("TCP".to_owned()), port: None, end_port: None }
 }
 
 /// Admits the callers of the nodes: gateways, and clients unless they go through a gateway.
@@ -243,11 +262,17 @@ fn valid_peers(peers: &[NetworkPolicyPeer]) -> Vec<NetworkPolicyPeer> {
 /// Describes the first peer that the API server would reject.
 pub fn invalid_peer(network: &Network) -> Option<String> {
     let spec = &network.spec.network_policy;
-    let lists = [("clients", &spec.clients), ("monitoring", &spec.monitoring), ("traces", &spec.traces)];
+    let members = other_members(network);
+    let lists = [
+        ("networkPolicy.clients", &spec.clients),
+        ("networkPolicy.monitoring", &spec.monitoring),
+        ("networkPolicy.traces", &spec.traces),
+        ("peering.allowedCIDRs", &members),
+    ];
     lists.into_iter().find_map(|(field, peers)| {
         let (index, why) =
             peers.iter().flatten().enumerate().find_map(|(index, peer)| Some((index, check(peer).err()?)))?;
-        Some(format!("spec.networkPolicy.{field}[{index}] is invalid and admits no traffic: {why}"))
+        Some(format!("spec.{field}[{index}] is invalid and admits no traffic: {why}"))
     })
 }
 

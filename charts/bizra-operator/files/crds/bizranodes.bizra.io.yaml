@@ -1042,6 +1042,10 @@ spec:
                 description: Height of the oldest block that this node keeps. It is 1 if the node has the full history.
                 format: int64
                 type: integer
+              peeringAddress:
+                description: The address that the node advertises to other clusters.
+                maxLength: 255
+                type: string
               peers:
                 description: Number of connected peers.
                 format: int32

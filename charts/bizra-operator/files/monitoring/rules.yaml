@@ -92,7 +92,10 @@ groups:
           runbook_url: docs/runbooks/chain-halted.md
       - alert: BizraChainNoMargin
         expr: |
-          3 * (sum by (namespace, network) (bizra_power * bizra_ready) - max by (namespace, network) (bizra_power))
+          3 * (
+            (max by (namespace, network) (bizra_peering_available_power > 0) or sum by (namespace, network) (bizra_power * bizra_ready))
+            - max by (namespace, network) (bizra_power)
+          )
           <= 2 * max by (namespace, network) (bizra_total_power)
         for: 5m
         labels:

@@ -2,11 +2,13 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use bizra_proto::v1::{PrepareShutdownRequest, maintenance_client::MaintenanceClient};
 use k8s_openapi::{
     api::core::v1::{ConfigMap, Pod},
     jiff::Timestamp,
 };
 use kube::{Resource as _, ResourceExt as _};
+use tonic::Status;
 
 use super::plan::{Authorization, Plan, Step};
 use crate::{
@@ -15,6 +17,7 @@ use crate::{
     domain::{
         conditions::Reason,
         quorum::{Census, Freshness, QuorumLoss, Verdict},
+        remote::RemoteView,
     },
     probe::ReportedStatus,
     resources::{labels, names},
@@ -26,6 +29,9 @@ const RETRY_WITHHELD: Duration = Duration::from_secs(2);
 
 /// Delay before retrying a rejected eviction. The disruption budget's controller may need to catch up first.
 const RETRY_REFUSED: Duration = Duration::from_secs(5);
+
+/// A node waits at most two seconds for the other validators.
+const RESERVATION_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Evicts the pod if the plan allows it and live reads confirm that, since the permit and the other nodes' statuses are
 /// one reconcile old. Returns the retry delay if the eviction was not possible.
@@ -91,12 +97,26 @@ async fn is_permit_confirmed(context: &Context, node: &BizraNode, permit: &Permi
         let key = (pod.namespace().unwrap_or_default(), pod.name_any());
         (pod.name_any(), context.probes.poll_now(&key, &pod.uid().unwrap_or_default()).await)
     });
-    let statuses = futures::future::join_all(polls).await.into_iter().collect();
+    let statuses: BTreeMap<_, _> = futures::future::join_all(polls).await.into_iter().collect();
     let checked = check_quorum(&network, permit, genesis.as_ref(), &nodes, &pods, &statuses);
     if let Err(verdict) = &checked {
         tracing::info!(node = %permit.node, ?verdict, "permit not used: the final quorum check failed");
     }
-    Ok(checked.is_ok())
+    let has_peering =
+        statuses.get(&permit.node).and_then(ReportedStatus::status).is_some_and(|own| own.peering.is_some());
+    let is_loss_accepted = network.spec.allow_quorum_loss_for.as_ref() == Some(&permit.revision);
+    Ok(checked.is_ok() && (!has_peering || is_loss_accepted || reserve_shutdown(context, &namespace, permit).await))
+}
+
+/// Asks the node to reserve its shutdown with the other clusters, whose operators may be about to stop a validator too.
+async fn reserve_shutdown(context: &Context, namespace: &str, permit: &Permit) -> bool {
+    let key = (namespace.to_owned(), permit.node.clone());
+    let Some(channel) = context.probes.channel(&key, &permit.pod_uid) else { return false };
+    let mut client = MaintenanceClient::new(channel);
+    let response = tokio::time::timeout(RESERVATION_TIMEOUT, client.prepare_shutdown(PrepareShutdownRequest {})).await;
+    let response = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")));
+    let note = |status: &Status| tracing::info!(node = %permit.node, why = status.message(), "permit not used: no shutdown reservation");
+    response.inspect_err(note).is_ok()
 }
 
 /// True if the Network holds exactly this permit, the permit has not expired, and the Network is not paused, hibernated
@@ -122,6 +142,7 @@ pub(in crate::controllers) fn check_quorum(
     let nodes: Vec<&BizraNode> = nodes.iter().filter(|node| node.spec.network_ref.name == name).collect();
     let genesis = genesis.and_then(|genesis| genesis_of(network, genesis).ok()).map(|(genesis, _)| genesis);
     let census = Census::take(genesis.as_ref(), &nodes, pods, statuses, Freshness::Live);
+    let census = census.with_remote(network.spec.peering.as_ref().map(|_| RemoteView::of(&nodes, statuses)).as_ref());
     let (verdict, loss) = match permit.purpose {
         PermitPurpose::Change => {
             let allowed = network.spec.allow_quorum_loss_for.as_deref();

@@ -85,7 +85,9 @@ pub(super) fn refusal_to_resync(node: &BizraNode, observed: &Observed) -> Option
 
 /// True if a resync must keep the node's previous databases, because they may hold the last copy of a block.
 pub(super) fn keeps_old_database(node: &BizraNode, observed: &Observed) -> bool {
-    retention(node, observed).is_none() && !observed.keepers.iter().any(|other| other.serves_from(1))
+    // With peering, the operator may not know whether the other clusters have the blocks.
+    super::peering::spec_of(node, observed).is_some()
+        || (retention(node, observed).is_none() && !observed.keepers.iter().any(|other| other.serves_from(1)))
 }
 
 /// A setting concerning history that is not in effect, for the `Degraded` condition.

@@ -6,6 +6,7 @@ pub mod heal;
 mod history;
 pub mod images;
 pub mod observe;
+pub mod peering;
 pub mod plan;
 pub mod report;
 pub mod termination;
@@ -99,7 +100,7 @@ async fn observe_and_plan(
     node: &BizraNode,
 ) -> Result<Option<(BizraNode, observe::Observed, plan::Plan)>, ReconcileError> {
     let Some(node) = observe::node(context, source, node).await? else { return Ok(None) };
-    let observed = observe::observe(context, source, &node).await?;
+    let observed = Box::pin(observe::observe(context, source, &node)).await?;
     if !context.manages(observed.network.as_ref()) {
         return Ok(None);
     }

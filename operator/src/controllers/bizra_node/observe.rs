@@ -8,7 +8,7 @@ use k8s_openapi::{
 };
 use kube::ResourceExt as _;
 
-use super::heal::HealingLimits;
+use super::{heal::HealingLimits, peering};
 use crate::{
     api::{BizraNode, Network, Validator},
     controllers::{
@@ -54,6 +54,8 @@ pub struct Observed {
     pub key_rotator: Option<String>,
     /// The node that has replaced this one as a validator.
     pub replaced_by: Option<String>,
+    /// Its Service and authorization for other clusters.
+    pub peering: peering::Parts,
     /// The pod with the node's name.
     pub pod: Option<Pod>,
     /// True if the pod is a canary running an image that no validator has yet.
@@ -144,7 +146,8 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
         ReportedStatus::Unknown("its container is not running".to_owned())
     };
     let (now, limits, platform) = (Timestamp::now(), context.settings.healing, context.settings.platform);
-    Ok(Observed {
+    let mut observed = Observed {
+        peering: peering::Parts::default(),
         now,
         network,
         claim,
@@ -164,7 +167,9 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
         last_height,
         limits,
         platform,
-    })
+    };
+    observed.peering = Box::pin(peering::observe((context, source), node, &observed, &validators)).await?;
+    Ok(observed)
 }
 
 /// Returns the current and future validators, and all nodes, both without the `listed` ones that every node already has

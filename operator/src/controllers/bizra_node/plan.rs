@@ -14,18 +14,19 @@ use super::{
     heal::{self, Healing, Next},
     history, images,
     observe::Observed,
+    peering,
 };
 use crate::{
     api::{
         Activity, BizraNode, BizraNodeStatus, ImageSpec, Permit, PermitPurpose, Reconciliation, Repair, RepairAction,
-        RepairCause, Signing, UsedImage, condition,
+        RepairCause, Signing, UsedImage,
     },
     controllers::{
         ReconcileError, jailings,
         network::{genesis_of, parse_genesis, validator_names},
     },
     domain::{
-        conditions::{Reason, is_true},
+        conditions::Reason,
         key_report::{self, KeyReading},
         ownership::{Ownership, adopting, adoption, is_orphan, ownership},
         quorum::{self, VotingState},
@@ -202,11 +203,33 @@ impl Planner<'_> {
         }
         if let Some(successor) = self.observed.replaced_by.clone() {
             self.retire_replaced(&successor);
-            return Ok(());
+            return self.service();
         }
         let Some(volume_id) = self.claim(&chain_id)? else { return Ok(()) };
         let Some(config) = self.config(&volume_id)? else { return Ok(()) };
-        self.pod(&chain_id, &volume_id, &config, default_image)
+        self.pod(&chain_id, &volume_id, &config, default_image)?;
+        // This is last, so that a rejected Service blocks nothing else.
+        self.service()
+    }
+
+    /// Plans the Service for other clusters. A node without a Network keeps the one that it has.
+    fn service(&mut self) -> Result<(), ReconcileError> {
+        let live = self.observed.peering.service.as_ref();
+        if let Some(spec) = peering::spec_of(self.node, self.observed) {
+            let desired = crate::resources::peering::service(self.node, spec);
+            if self.may_own(live.map(|live| &live.metadata), "Service", &desired.name_any())
+                && let Some(write) = needs_apply(live, &desired)?
+            {
+                self.step(write, None);
+            }
+        } else if let Some(live) = live.filter(|live| {
+            self.observed.network.is_some()
+                && live.metadata.deletion_timestamp.is_none()
+                && ownership(&live.metadata, self.node) == Ownership::Ours
+        }) {
+            self.step(Write::delete(live), None);
+        }
+        Ok(())
     }
 
     fn stall(&mut self, code: &str, message: impl Into<String>) {
@@ -404,10 +427,16 @@ impl Planner<'_> {
         let mut archives: Vec<String> = archives.map(|keeper| keeper.name.clone()).collect();
         archives.sort_unstable();
         // Every validator needs all other validators as peers, and every node is a peer of the archives.
-        let voters = if self.observed.voters.contains(&self.name) { self.observed.voters.as_slice() } else { &[] };
-        let is_peer = |name: &&String| is_validator || archive || voters.contains(name) || archives.contains(name);
+        // With peering, a cluster may have no genesis validator left, so its full nodes follow all its validators.
+        let peering = peering::configuration(self.node, self.observed);
+        let has_upstreams = network.spec.peering.is_some() && peering.is_none();
+        let lists_voters = has_upstreams || self.observed.voters.contains(&self.name);
+        let voters = if lists_voters { self.observed.voters.as_slice() } else { &[] };
+        let lists_all = is_validator || archive || peering.is_some();
+        let is_peer = |name: &&String| lists_all || voters.contains(name) || archives.contains(name);
+        let upstreams = if has_upstreams { [&validators[..], voters].concat() } else { Vec::new() };
         let followers: Vec<String> = known.iter().filter(is_peer).cloned().collect();
-        let neighbors = Neighbors { validators: &validators, followers: &followers };
+        let neighbors = Neighbors { validators: &validators, followers: &followers, upstreams: &upstreams };
         let polled = self.observed.reported.status();
         let signing = match jailings::fence(self.node, Some(network), polled) {
             Some(_) => Signing::Fenced,
@@ -418,6 +447,7 @@ impl Planner<'_> {
             allowed_origins: &network.spec.service.allowed_origins,
             retention: history::retention(self.node, self.observed),
             archive,
+            peering: peering.as_ref(),
         };
         let text = config_map::node_file(&self.name, &self.namespace, network_name, volume_id, neighbors, settings)
             .map_err(|error| ReconcileError::Build(error.to_string()))?;
@@ -574,8 +604,7 @@ impl Planner<'_> {
     }
 
     fn quorum_is_safe(&self) -> bool {
-        let status = self.observed.network.as_ref().and_then(|network| network.status.as_ref());
-        status.is_some_and(|status| is_true(&status.conditions, condition::QUORUM_SAFE))
+        self.observed.network.as_ref().is_some_and(quorum::is_presumed_safe)
     }
 
     /// Stalls because so many validators have lost their keys that no key rotation can be finalized.
@@ -687,7 +716,7 @@ impl Planner<'_> {
         // kubelet would refresh the mount too early.
         let config = self.observed.config.as_ref().and_then(|config| config.data.as_ref()?.get(config_map::FILE));
         let fence = config.filter(|file| config_map::is_fenced(file)).map(|_| "fenced");
-        let followers = config.map(|file| config_map::followers(file)).filter(|followers| !followers.is_empty());
+        let followers = config.map(|file| config_map::reloaded_part(file)).filter(|followers| !followers.is_empty());
         if is_waiting && fence.is_none() {
             return None;
         }

@@ -2,6 +2,7 @@
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 
 use super::*;
+use crate::{api::condition, domain::conditions::is_true};
 use crate::{
     controllers::fixtures::{
         claim_of, container, default_image, deleting, genesis_map, network, node, node_observed, pod_of, report,
@@ -403,7 +404,7 @@ fn a_full_node_lists_validators_and_waits_for_a_peer_slot() {
     observed.followers.clone_from(&followers);
     let plan_ = plan(&follower, &observed, &default_image()).unwrap();
     let config: ConfigMap = written(&plan_.steps[0].write);
-    assert_eq!(config_map::followers(&config.data.unwrap()[config_map::FILE]), "");
+    assert_eq!(config_map::reloaded_part(&config.data.unwrap()[config_map::FILE]), "");
     observed.followers.insert(0, "reader-0".to_owned());
     let plan_ = plan(&follower, &observed, &default_image()).unwrap();
     assert_eq!((targets(&plan_), blocker(&plan_)), (Vec::new(), "NetworkFull"));
@@ -503,7 +504,7 @@ fn only_a_voting_node_lists_all_other_voting_nodes() {
         let plan_ = plan(&joined, observed, &default_image()).unwrap();
         let config: ConfigMap = written(&plan_.steps[0].write);
         let file = config.data.unwrap().remove(config_map::FILE).unwrap();
-        ["fifth", "reader-0"].map(|name| config_map::followers(&file).contains(&format!("name = \"{name}\"")))
+        ["fifth", "reader-0"].map(|name| config_map::reloaded_part(&file).contains(&format!("name = \"{name}\"")))
     };
     assert_eq!(listed(&observed), [false, false]);
     observed.voters = names(&["fifth"]);

@@ -196,6 +196,7 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
         lag: polled.map(lag),
         last_voted_height: polled.map(|polled| signed(polled.last_voted_height)).or(old.last_voted_height),
         peers: polled.map(connected_peers),
+        peering_address: super::peering::address(node, observed),
         version: polled.and_then(|polled| text(&polled.version)).or(old.version),
         power: polled.filter(|polled| polled.total_power > 0).map(|polled| polled.power.to_string()).or(old.power),
         public_key: report.map(|report| report.public_key.clone()).or(old.public_key),

@@ -45,16 +45,21 @@ pub enum Ceremony {
     },
     /// Every validator has proven its key, and this genesis is to be created.
     Compose(GenesisFile),
+    /// Every validator has proven its key, and this member file awaits the genesis from `kubectl bizra join`.
+    Export(GenesisFile),
     /// These validators have not reported a key yet. If the list is empty, the owners' seed is missing.
     Waiting(Vec<String>),
     /// A person must intervene.
     Stalled(Reason),
 }
 
-/// Names of a network's genesis validators, in order. They come from the genesis if there is one.
+/// Names of a network's own genesis validators, in order. They come from the genesis if there is one.
 pub fn validator_names(network: &Network, config_map: Option<&ConfigMap>) -> Vec<String> {
     match config_map.map(|config_map| genesis_of(network, config_map)) {
-        Some(Ok((genesis, _))) => genesis.validators.into_iter().map(|validator| validator.name).collect(),
+        Some(Ok((genesis, _))) => {
+            let listed = genesis.validators.into_iter().map(|validator| validator.name);
+            listed.filter(|name| names::validator_ordinal(&network.name_any(), name).is_some()).collect()
+        }
         _ => wanted_names(network),
     }
 }
@@ -88,7 +93,7 @@ pub fn parse(file: &str) -> Result<Genesis, CeremonyError> {
 pub fn genesis_of(network: &Network, config_map: &ConfigMap) -> Result<(Genesis, String), Reason> {
     let (genesis, hash) = chain_of(network, config_map)?;
     let count = genesis.validators.len();
-    if !owners::are_known(&genesis) && i32::try_from(count) != Ok(network.spec.validators) {
+    if !owners::can_scale(network, &genesis) && i32::try_from(count) != Ok(network.spec.validators) {
         return Err(Reason::new(
             "ValidatorsFixed",
             format!(
@@ -124,6 +129,10 @@ pub(super) fn chain_of(network: &Network, config_map: &ConfigMap) -> Result<(Gen
         return Err(other(format!("its hash is {hash}, but spec.genesisHash is {declared}")));
     }
     let wanted = &network.spec.genesis;
+    if wanted.external {
+        // `kubectl bizra join` has compared it with this member's contribution.
+        return Ok((genesis, hash));
+    }
     let theirs: BTreeSet<_> = genesis.accounts.iter().map(|account| (&account.address, &account.balance)).collect();
     let accounts = accounts_of(network)?;
     let ours: BTreeSet<_> = accounts.iter().map(|account| (&account.address, &account.balance)).collect();
@@ -184,8 +193,13 @@ pub fn assess(
         None if network.spec.genesis_hash.is_some() => Ceremony::Stalled(Reason::new(
             "GenesisMissing",
             format!(
-                "spec.genesisHash declares that the chain exists, but ConfigMap {} is missing; import it from the backup with `kubectl bizra restore` (docs/backup.md)",
-                names::genesis(&network.name_any())
+                "spec.genesisHash declares that the chain exists, but ConfigMap {} is missing; {}",
+                names::genesis(&network.name_any()),
+                if network.spec.genesis.external {
+                    "import it and the owners' seed with `kubectl bizra join --owner-seed` (docs/consortium.md)"
+                } else {
+                    "import it from the backup with `kubectl bizra restore` (docs/backup.md)"
+                }
             ),
         )),
         None => compose(network, readings, protocol_version(chain_id, pods, claims), seed, now_milliseconds),
@@ -294,13 +308,15 @@ fn compose(
     let genesis = Genesis {
         version: 1,
         chain_id: network.spec.chain_id.clone(),
-        time_milliseconds,
+        // A member file must not change from one reconcile to the next.
+        time_milliseconds: if network.spec.genesis.external { 0 } else { time_milliseconds },
         validators,
         accounts: accounts.into_iter().chain(spare).collect(),
         parameters,
     };
     let file = GenesisFile { genesis, policy };
     match file.check() {
+        Ok(()) if network.spec.genesis.external => Ceremony::Export(file),
         Ok(()) => Ceremony::Compose(file),
         Err(error) => Ceremony::Stalled(Reason::new("InvalidGenesis", format!("cannot create the genesis: {error}"))),
     }

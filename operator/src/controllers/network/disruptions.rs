@@ -1,8 +1,9 @@
 //! Decides how many validator pods must stay ready. Performs no I/O.
 //!
 //! A disruption budget counts pods, not power. Each pod whose key has no power therefore raises `minAvailable` by one,
-//! and power that no pod holds counts as already unavailable. The pod of a replacement stays in the budget, so that it
-//! is protected from the moment its key gets power, even while no operator runs.
+//! and power that no pod holds counts as already unavailable, unless it is available in another cluster. The pod of a
+//! replacement stays in the budget, so that it is protected from the moment its key gets power, even while no operator
+//! runs.
 //!
 //! The Network writes its budget before it issues certificates, so a new key is accounted for before its pod is ready.
 
@@ -25,7 +26,7 @@ use crate::{
     },
     planted::{self, Bug},
     resources::{
-        budget::min_available_validators,
+        budget::{min_available_beside, min_available_validators},
         labels::{self, Component},
         names, pod,
     },
@@ -44,7 +45,8 @@ pub(super) fn min_available(network: &Network, observed: &Observed, ceremony: &C
             key.filter(|key| counted.insert(*key)).and_then(|key| proven.power(&key)).unwrap_or(0)
         };
         let powers: Vec<u64> = selected.iter().map(power).collect();
-        return min_available_validators(&powers, proven.total().into());
+        let remote = super::peering::remote(network, observed).map_or(0, |remote| remote.available_power());
+        return min_available_beside(&powers, proven.total().into(), remote);
     }
     let mut powers: Vec<u64> = selected.iter().map(|name| ceremony::power(ceremony, name, node(name))).collect();
     if planted::is(Bug::PowerlessCounted) {

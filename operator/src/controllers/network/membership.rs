@@ -42,12 +42,12 @@ pub fn decide(network: &Network, observed: &Observed, ceremony: &Ceremony, censu
     let wanted = wanted_names(network);
     let view = View { network, observed, census };
     match (ceremony, census) {
-        (Ceremony::Done { genesis, .. }, Some(census)) if owners::are_known(genesis) => {
+        (Ceremony::Done { genesis, .. }, Some(census)) if owners::can_scale(network, genesis) => {
             let in_genesis = |name: &str| genesis.validators.iter().any(|validator| validator.name == name);
             view.of_chain(wanted, &in_genesis, census)
         }
         // There is no genesis yet, so the number can change freely.
-        (Ceremony::Waiting(_) | Ceremony::Compose(_), _) => {
+        (Ceremony::Waiting(_) | Ceremony::Compose(_) | Ceremony::Export(_), _) => {
             let node_to_delete = view.surplus(&wanted).last().cloned();
             Membership { nodes: wanted, node_to_delete, ..Membership::default() }
         }
@@ -143,7 +143,9 @@ impl View<'_> {
                     membership.leaves = Some(name.clone());
                     membership.waiting = Some(Reason::new("ScalingDown", format!("removing Validator {name}")));
                 }
-                Verdict::NotNow(reason) | Verdict::Never(reason) => membership.waiting = Some(reason),
+                Verdict::NotNow(reason) | Verdict::NotWithoutOthers(reason) | Verdict::Never(reason) => {
+                    membership.waiting = Some(reason);
+                }
             }
         } else if let Some(next) = later.first() {
             let not_ready = others.find_map(|name| self.not_ready(name));

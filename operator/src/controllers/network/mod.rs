@@ -12,6 +12,7 @@ mod estate;
 pub mod membership;
 pub mod observe;
 pub mod owners;
+mod peering;
 pub mod placement;
 pub mod plan;
 mod policy;

@@ -79,8 +79,13 @@ pub(in crate::controllers) fn endow(
     (0..first_spare.saturating_add(network.spec.genesis.spare_validators)).filter_map(account).collect()
 }
 
-/// True if every genesis validator has an owner. Only then can the Network add and remove validators.
-pub(super) fn are_known(genesis: &Genesis) -> bool {
+/// True if the Network can add and remove validators. In an external genesis, other members' owners do not matter.
+pub(super) fn can_scale(network: &Network, genesis: &Genesis) -> bool {
+    network.spec.genesis.external || are_known(genesis)
+}
+
+/// True if every genesis validator has an owner.
+fn are_known(genesis: &Genesis) -> bool {
     genesis.validators.iter().all(|validator| validator.owner.is_some())
 }
 

@@ -15,7 +15,7 @@ use super::{
     disruptions, estate,
     membership::{self, Membership},
     observe::{Observed, available},
-    owners, placement, projections,
+    owners, peering, placement, projections,
     roll::{self, Progress, Roll},
 };
 use crate::{
@@ -154,7 +154,8 @@ fn census(network: &Network, observed: &Observed, ceremony: &Ceremony) -> Option
     let Ceremony::Done { genesis, .. } = ceremony else { return None };
     let name = network.name_any();
     let nodes: Vec<&BizraNode> = observed.nodes.iter().filter(|node| node.spec.network_ref.name == name).collect();
-    Some(Census::take(Some(genesis), &nodes, &observed.pods, &observed.statuses, Freshness::Polled))
+    let census = Census::take(Some(genesis), &nodes, &observed.pods, &observed.statuses, Freshness::Polled);
+    Some(census.with_remote(peering::remote(network, observed).as_ref()))
 }
 
 /// The available and desired numbers of gateway replicas. `None` if there is no gateway.

@@ -3,7 +3,7 @@
 
 use bizra_proto::{
     policy::{POLICY_PROTOCOL_VERSION, Policy},
-    v1::NodeStatus,
+    v1::{NodeStatus, SyncState},
 };
 
 use super::observe::Observed;
@@ -11,7 +11,7 @@ use crate::{
     api::{Network, Validator, condition::POLICY_APPLIED},
     controllers::validator::ballots,
     domain::conditions::{ConditionStatus, Reason, find},
-    ledger::{agreed, read_policy},
+    ledger::{agreed, majority_weights, read_policy},
 };
 
 /// What validators with more than a third of the power report.
@@ -37,6 +37,12 @@ pub(super) fn in_force(observed: &Observed) -> Option<InForce> {
         let policy = read_policy(status.policy.as_ref())?;
         Some((status.power, InForce { policy, protocol_version: status.protocol_version, total_power }))
     };
+    let own = polled().filter(|status| status.peering.is_some() && status.sync_state() == SyncState::InSync);
+    let own: Vec<InForce> = own.filter_map(report).map(|(_, in_force)| in_force).collect();
+    if !own.is_empty() {
+        let (weight, total) = majority_weights(own.len());
+        return agreed(own.into_iter().map(|in_force| (weight, in_force)).collect(), total).ok();
+    }
     agreed(polled().filter(|status| status.protocol_version > 0).filter_map(report).collect(), total_power).ok()
 }
 

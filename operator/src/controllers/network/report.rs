@@ -12,6 +12,7 @@ use super::{
     backup,
     ceremony::{self, Ceremony},
     observe::Observed,
+    peering,
     plan::{Plan, serving},
     policy, projections,
     roll::{self, Progress},
@@ -30,6 +31,7 @@ use crate::{
             rejected_pod,
         },
         history, ignored, quorum,
+        remote::RemoteView,
     },
     resources::{labels, names, pod, workload},
     runtime::{NewEvent, named, shorten},
@@ -139,10 +141,14 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
     let lag = validators.iter().filter_map(|validator| validator.status()?.lag).max();
     let ready: Vec<&Validator<'_>> = validators.iter().filter(|validator| validator.is_ready()).collect();
     let voting = ready.iter().filter(|validator| votes(validator.status())).count();
-    let total_power: u128 = validators.iter().map(|validator| validator.seat).sum();
-    let ready_power: u128 = ready.iter().map(|validator| validator.power).sum();
+    let local_power: u128 = validators.iter().map(|validator| validator.seat).sum();
+    let remote = peering::remote(network, observed);
+    let total_power =
+        observed.proven.as_ref().filter(|_| remote.is_some()).map_or(local_power, |set| set.total().into());
+    let ready_power = ready.iter().map(|validator| validator.power).sum::<u128>()
+        + remote.as_ref().map_or(0, RemoteView::available_power);
     let heights = validators.iter().filter_map(|validator| Some((validator.status()?.height?, validator.power)));
-    let height = reached(heights, total_power);
+    let height = reached(heights, local_power);
     let quorum = QuorumStatus {
         total_power: total_power.to_string(),
         ready_power: ready_power.to_string(),
@@ -202,7 +208,14 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
     let in_force = policy::in_force(observed);
     let (condition_status, reason) = policy::condition(network, observed, in_force);
     conditions.set(condition::POLICY_APPLIED, condition_status, &reason);
-    set_quorum(&mut conditions, plan, ready_power, total_power);
+    let peering =
+        remote.as_ref().map(|remote| peering::status(network, observed, &plan.ceremony, (remote, local_power)));
+    if let Some(peering) = &peering {
+        let (condition_status, reason) = peering::condition(network, observed, peering);
+        conditions.set(condition::PEERING_READY, condition_status, &reason);
+    }
+    let is_hidden = remote.is_some_and(|remote| !remote.is_known) && local_power * 3 < total_power;
+    set_quorum(&mut conditions, plan, (!is_hidden).then_some(ready_power), total_power);
     set_ignored(&mut conditions, network, plan, ignored::of_nodes(own_nodes()));
     set_synced(&mut conditions, lag);
     set_up_to_date(&mut conditions, plan);
@@ -214,6 +227,7 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
         operator: Some(observed.operator_namespace.clone()),
         endpoints: endpoints(network, observed),
         backup: backup::status(network, observed),
+        peering,
         conditions: conditions.finish(),
         validators: ValidatorCounts {
             desired: network.spec.validators,
@@ -230,7 +244,7 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
             Ceremony::Done { hash, .. } => Some(hash.clone()),
             // Keep the hash: it identifies the network's volumes if the genesis file is lost.
             Ceremony::Stalled(_) => old.genesis_hash,
-            Ceremony::Waiting(_) | Ceremony::Compose(_) => None,
+            Ceremony::Waiting(_) | Ceremony::Compose(_) | Ceremony::Export(_) => None,
         },
         revision: roll.map(|roll| roll.target.clone()).or(old.revision),
         good_revision: roll.map_or(old.good_revision, |roll| roll.good.clone()),
@@ -297,6 +311,10 @@ fn readiness(plan: &Plan, validators: &[Validator<'_>], ready: usize) -> (bool, 
             let message =
                 format!("cannot create the genesis yet; waiting for the keys of {shown}{}", first_blocker(validators));
             (false, Reason::new("WaitingForKeys", message))
+        }
+        Ceremony::Export(_) => {
+            let message = "the keys are ready; run `kubectl bizra export-member` to found a chain, and `kubectl bizra join` with its genesis";
+            (false, Reason::new("WaitingForGenesis", message))
         }
         Ceremony::Compose(_) => (false, Reason::new("CreatingGenesis", "every validator has proven its key")),
         Ceremony::Done { .. } if ready == validators.len() => {
@@ -368,11 +386,15 @@ fn active_suspension(plan: &Plan) -> Option<&Reason> {
     plan.paused.as_ref().or(hibernated)
 }
 
-fn set_quorum(conditions: &mut Conditions<'_>, plan: &Plan, ready: u128, total: u128) {
+/// `ready` is `None` if the quorum is in other clusters, on which no node reports.
+fn set_quorum(conditions: &mut Conditions<'_>, plan: &Plan, ready: Option<u128>, total: u128) {
+    let (is_hidden, ready) = (ready.is_none(), ready.unwrap_or(0));
     let (condition_status, reason) = if !matches!(plan.ceremony, Ceremony::Done { .. }) {
         (ConditionStatus::Unknown, Reason::new("NoGenesis", "the genesis has not been created yet"))
     } else if let Some(reason) = &plan.hibernated {
         (ConditionStatus::Unknown, reason.clone())
+    } else if is_hidden {
+        (ConditionStatus::Unknown, peering::no_reporter())
     } else if ready * 3 > total * 2 {
         (
             ConditionStatus::True,

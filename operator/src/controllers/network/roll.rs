@@ -433,7 +433,7 @@ fn choose(
         let refusal = objection.or_else(|| match census.may_stop(&member.name) {
             verdict if verdict.permits(QuorumLoss::of(allowed, &wanted)) => None,
             Verdict::Safe => None,
-            Verdict::NotNow(reason) => Some(Progress::Waiting(reason)),
+            Verdict::NotNow(reason) | Verdict::NotWithoutOthers(reason) => Some(Progress::Waiting(reason)),
             Verdict::Never(Reason { code, message }) => {
                 let message = format!("{message}; set spec.allowQuorumLossFor to {wanted} to proceed anyway");
                 Some(Progress::Stalled(Reason { code, message }))

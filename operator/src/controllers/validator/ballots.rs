@@ -1,5 +1,5 @@
-//! Decides how a member's owner votes: for the Network's policy, and for the power of the network's Validators.
-//! Performs no I/O.
+//! Decides how a member's owner votes: for the Network's policy, and for the power of the network's Validators and
+//! members. Performs no I/O.
 //!
 //! A Validator signs only with its own owner's key. A candidate publishes its request in its status, and each member's
 //! Validator casts that member's vote as one more step of its own saga. Every account therefore has one writer and one
@@ -16,7 +16,7 @@ use bizra_transaction::{Address, Ballot};
 
 use super::{observe::known_address, saga};
 use crate::{
-    api::{Network, Reconciliation, Validator, condition},
+    api::{MemberSpec, Network, Reconciliation, Validator, condition},
     controllers::jailings,
     domain::conditions::{Reason, find},
     ledger::OwnerView,
@@ -64,6 +64,13 @@ pub fn candidates(peers: &[Arc<Validator>]) -> impl Iterator<Item = (Address, &V
     })
 }
 
+/// The owners in `spec.members` and their power limits. The owner of a Validator is approved through that instead, so
+/// all members can share one list.
+pub fn members(network: &Network, peers: &[Arc<Validator>]) -> impl Iterator<Item = (Address, u64)> {
+    let members = network.spec.members.iter().filter_map(MemberSpec::parse);
+    members.filter(|(owner, _)| peers.iter().all(|peer| known_address(peer) != Some(*owner)))
+}
+
 /// Why the operator casts no votes on this network.
 pub fn suspension(network: &Network) -> Option<Reason> {
     let paused = || {
@@ -96,10 +103,13 @@ pub fn next(view: &OwnerView, owner: &[u8; 32], network: &Network, peers: &[Arc<
     let pending =
         |owner: Address| view.validator.approvals.iter().find(|vote| vote.owner == owner.0).map(|vote| vote.power_max);
     // The request only selects a Validator. The limit comes from its spec and the chain.
-    let open = candidates(peers).filter_map(|(owner, peer)| {
-        let record = view.candidates.get(&owner)?;
-        let wanted = wanted_limit(peer, record).filter(|wanted| !is_approved_since(view, owner, record, *wanted))?;
-        (wanted != record.power_limit || pending(owner).is_some()).then_some((owner, wanted))
+    let own =
+        candidates(peers).filter_map(|(owner, peer)| Some((owner, wanted_limit(peer, view.candidates.get(&owner)?)?)));
+    let open = own.chain(members(network, peers)).filter(|&(owner, wanted)| {
+        view.candidates.get(&owner).is_some_and(|record| {
+            !is_approved_since(view, owner, record, wanted)
+                && (wanted != record.power_limit || pending(owner).is_some())
+        })
     });
     let (owner, power_max) = open.take(APPROVALS_MAX).find(|(owner, wanted)| pending(*owner) != Some(*wanted))?;
     Some(Ballot::ApproveValidator { owner, power_max })
@@ -135,6 +145,12 @@ pub fn awaited(view: &OwnerView, owner: Address, power: u64, network: &Network, 
         }
     }
     match outside_votes(held, total, &format!("approve {owner} --power {power}")) {
+        Some(remedy) if network.spec.peering.is_some() => {
+            let entry = format!("{{owner: {}, powerMax: {power}}}", owner.to_bech32m());
+            let message =
+                format!("power {power} needs approval; ask the other members to add {entry} to spec.members; {remedy}");
+            Reason::new("AwaitingApproval", message)
+        }
         Some(remedy) => Reason::new("AwaitingApproval", format!("power {power} needs approval; {remedy}")),
         None => Reason::new(
             "Approving",

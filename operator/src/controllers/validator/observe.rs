@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use bizra_proto::ceremony::decode_hex;
+use bizra_proto::{ceremony::decode_hex, v1::SyncState};
 use bizra_transaction::{Address, TransactionId};
 use k8s_openapi::{
     api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret},
@@ -127,8 +127,13 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
         let (key, uid) = ((namespace.clone(), node.name_any()), pod.uid()?);
         Some((context.probes.latest(&key, &uid), context.probes.channel(&key, &uid)))
     };
+    let has_peering = network.as_ref().is_some_and(|network| network.spec.peering.is_some());
     let voters = nodes.iter().filter_map(|node| {
         let (ReportedStatus::Status(polled), Some(channel)) = reach(node)? else { return None };
+        if has_peering && (polled.sync_state() != SyncState::InSync || !named_by_one.contains(node.name_any().as_str()))
+        {
+            return None;
+        }
         Some(LedgerNode {
             name: node.name_any(),
             power: polled.power,
@@ -137,7 +142,7 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
             channel,
         })
     });
-    let ledger = Ledger::new(voters.collect());
+    let ledger = if has_peering { Ledger::of_own_nodes(voters.collect()) } else { Ledger::new(voters.collect()) };
     let is_early = nodes.iter().filter_map(reach).any(|(reported, _)| matches!(reported, ReportedStatus::Unasked));
     let node = named(&nodes, replacement::target_node(validator));
     let (reported, channel) = node
@@ -148,7 +153,8 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
     let older_duplicate = address.and_then(|address| older_duplicate(context, &namespace, validator, address));
     let pending = validator.status.as_ref().and_then(|status| status.transaction.as_ref());
     let pending = pending.and_then(|pending| decode_hex(&pending.id)).map(TransactionId);
-    let candidates: Vec<Address> = ballots::candidates(&validators).map(|(owner, _)| owner).collect();
+    let members = network.iter().flat_map(|network| ballots::members(network, &validators)).map(|(owner, _)| owner);
+    let candidates: Vec<Address> = ballots::candidates(&validators).map(|(owner, _)| owner).chain(members).collect();
     let view = match address {
         Some(owner) => Some(ledger.owner(OwnerQuery { owner, transaction: pending, candidates: &candidates }).await),
         None => None,

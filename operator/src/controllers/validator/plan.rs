@@ -261,7 +261,8 @@ fn plan_saga(
             let suspension = jailings::suspension_of(network).filter(|_| !is_jailed);
             let history = status.map(|status| status.history.as_slice()).unwrap_or_default();
             let backoff = probation::backoff(view, history).filter(|_| operation == Operation::Activate);
-            let retired = replacement::retired(validator, observed).filter(|_| operation == Operation::Rotate);
+            let retired = replacement::retired(validator, observed).or_else(|| replacement::key_in_use(observed));
+            let retired = retired.filter(|_| operation == Operation::Rotate);
             if let Some(reason) = key_problem(observed, address) {
                 plan.stalled = Some(reason);
             } else if let Some(reason) = suspension.or(backoff).or(retired) {

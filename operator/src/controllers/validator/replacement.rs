@@ -8,7 +8,7 @@
 //! `status.node` is the current node, and `status.replacement` is the one that is taking over. The PVCs keep the
 //! same record for a Validator that has lost its status: see [`super::volumes`].
 
-use bizra_proto::ceremony::decode_hex;
+use bizra_proto::{ceremony::decode_hex, v1::Availability};
 use k8s_openapi::{
     api::core::v1::{PersistentVolumeClaim, Pod},
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
@@ -23,8 +23,9 @@ use crate::{
         conditions::{Reason, find, is_true},
         hosts,
         ownership::{Ownership, ownership},
+        quorum,
     },
-    ledger::OwnerView,
+    ledger::{LedgerError, OwnerView},
     planted::{self, Bug},
     probe::ReportedStatus,
     resources::{controlled_by, labels, names, pod},
@@ -165,6 +166,11 @@ pub fn blocker(validator: &Validator, observed: &Observed) -> Option<Reason> {
         None => return Some(Reason::new("OwnerUnread", "the owner's key has not been read yet")),
         Some(Ok(_)) => {}
     }
+    // A member with one validator can read the chain again only after that validator is repaired.
+    let has_peering = observed.network.as_ref().is_some_and(|network| network.spec.peering.is_some());
+    if has_peering && matches!(observed.view, Some(Err(LedgerError::TooFew))) {
+        return observed.address(validator).and_then(|address| key_problem(observed, address));
+    }
     let (Some(address), Some(Ok(view))) = (observed.address(validator), &observed.view) else {
         return Some(Reason::new("ChainSilent", "cannot read the owner's account from the chain"));
     };
@@ -242,6 +248,21 @@ pub fn is_key_registered(observed: &Observed) -> bool {
     hex::encode(&view.validator.consensus_key) == polled.public_key
 }
 
+/// Why the validator must not rotate yet: a node that this cluster does not know still runs with the registered key.
+/// Two clusters with the same owners' seed would otherwise take the validator from each other forever.
+pub fn key_in_use(observed: &Observed) -> Option<Reason> {
+    let key = hex::encode(&observed.view.as_ref()?.as_ref().ok()?.validator.consensus_key);
+    let mut known = observed.related.nodes.iter().filter_map(|node| node.status.as_ref()?.public_key.as_ref());
+    let holder = observed.reported.status()?.peering.as_ref()?.nodes.iter().find(|node| node.public_key == key)?;
+    (holder.availability() != Availability::Unreachable && !known.any(|own| *own == key)).then(|| {
+        let addresses = holder.addresses.join(", ");
+        Reason::new(
+            "KeyInUse",
+            format!("the validator's key still sends heartbeats from {addresses}; stop that node first"),
+        )
+    })
+}
+
 /// Why the validator must not rotate to the target node's key: the chain has already rotated away from it. The host of
 /// that key was abandoned, and another copy of the key may still be running there.
 pub fn retired(validator: &Validator, observed: &Observed) -> Option<Reason> {
@@ -259,9 +280,8 @@ pub fn retired(validator: &Validator, observed: &Observed) -> Option<Reason> {
 /// True if the network has a quorum without the node, which a rotation needs, and is neither paused nor hibernated.
 fn can_finalize_rotation(observed: &Observed) -> bool {
     let Some(network) = &observed.network else { return false };
-    let conditions = network.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
     let is_active = network.spec.reconciliation == Reconciliation::Active && network.spec.activity == Activity::Running;
-    is_active && is_true(conditions, condition::QUORUM_SAFE)
+    is_active && quorum::is_presumed_safe(network)
 }
 
 /// Why a node counts as lost: its host has been lost for the grace period, and the node does not respond.

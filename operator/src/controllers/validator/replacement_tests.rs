@@ -222,7 +222,7 @@ fn with_role(mut claim: PersistentVolumeClaim, role: Role) -> PersistentVolumeCl
 fn halted(volumes: &[(&str, Option<Role>)]) -> Observed {
     let mut observed = observed();
     observed.related.pods.clear();
-    observed.view = Some(Err(crate::ledger::LedgerError::TooFew));
+    observed.view = Some(Err(LedgerError::TooFew));
     for (node, role) in volumes {
         let mut claim = claim_of(0);
         claim.metadata.name = Some(names::claim(node));

@@ -6,6 +6,7 @@ mod admission;
 mod alerts;
 mod backup;
 mod changes;
+mod consortium;
 mod dashboards;
 mod ends;
 mod faults;

@@ -1,0 +1,103 @@
+//! Determines section `[peering]` of a validator's configuration: its address, and its owner's authorization.
+
+use bizra_proto::{ceremony::decode_hex, configuration::PeeringConfiguration};
+use bizra_simplex::types::Digest;
+use bizra_transaction::NodeAuthorization;
+use k8s_openapi::api::core::v1::Service;
+use kube::ResourceExt as _;
+
+use super::observe::Observed;
+use crate::{
+    api::{BizraNode, MemberSpec, PeeringSpec, Validator},
+    controllers::{
+        Context, ReconcileError,
+        reading::{self, Source},
+        validator::{self, replacement},
+    },
+    domain::{
+        key_report::{self, KeyReading},
+        ownership::{Ownership, ownership},
+    },
+    resources::{config_map, genesis, names, peering},
+};
+
+/// An authorization is renewed when less than this remains, so that it outlasts an outage of the operator.
+const RENEWAL_SECONDS: u64 = NodeAuthorization::LIFETIME_SECONDS * 2 / 3;
+
+/// The inputs to a node's peering.
+#[derive(Clone, Debug, Default)]
+pub struct Parts {
+    /// The node's Service.
+    pub service: Option<Service>,
+    /// The authorization that the node should have.
+    pub authorization: Option<NodeAuthorization>,
+}
+
+/// The Network's peering settings, if the node connects to other clusters. Only current and future validators do.
+pub fn spec_of<'a>(node: &BizraNode, observed: &'a Observed) -> Option<&'a PeeringSpec> {
+    let network = observed.network.as_ref()?;
+    let validates = ownership(&node.metadata, network) == Ownership::Ours || observed.voters.contains(&node.name_any());
+    network.spec.peering.as_ref().filter(|_| validates && observed.replaced_by.is_none())
+}
+
+/// Reads the Service, and signs an authorization if the one in the configuration is missing or due.
+pub(super) async fn observe(
+    (context, source): (&Context, Source),
+    node: &BizraNode,
+    observed: &Observed,
+    validators: &[Validator],
+) -> Result<Parts, ReconcileError> {
+    let (namespace, name) = (node.namespace().unwrap_or_default(), node.name_any());
+    let service = names::peering_service(&name);
+    if spec_of(node, observed).is_none() {
+        let service = reading::if_watched(context, Source::Cache, &namespace, &service, "the Service").await?;
+        return Ok(Parts { service, authorization: None });
+    }
+    let service = reading::one(context, source, &namespace, &service, "the Service").await?;
+    let file = observed.config.as_ref().and_then(|config| config.data.as_ref()?.get(config_map::FILE));
+    let current = file.and_then(|file| config_map::authorization(file));
+    let (mut authorization, now) = (current, observed.now.as_second().unsigned_abs());
+    let owned = validators.iter().find(|validator| replacement::nodes(validator).any(|node| node == name));
+    if let (Some((chain, key)), Some(owned)) = (subject(node, observed), owned)
+        && !current.is_some_and(|current| current.expiry_seconds > now + RENEWAL_SECONDS && current.covers(chain, &key))
+        // The Validator reports a key that cannot be read.
+        && let Ok(Ok(owner)) = validator::observe::owner(context, owned, observed.network.as_ref()).await
+    {
+        let expiry = now + NodeAuthorization::LIFETIME_SECONDS;
+        authorization = Some(NodeAuthorization::sign(owner.signing_key(), chain, &key, expiry));
+    }
+    Ok(Parts { service, authorization })
+}
+
+/// The genesis hash and the consensus key that an authorization must cover.
+fn subject(node: &BizraNode, observed: &Observed) -> Option<(Digest, [u8; 32])> {
+    let file = observed.genesis.as_ref()?.data.as_ref()?.get(genesis::FILE)?;
+    let (volume_id, chain_id) = (observed.claim.as_ref()?.uid()?, &observed.network.as_ref()?.spec.chain_id);
+    let key = match observed.pod.as_ref().map(|pod| key_report::read(pod, &volume_id, chain_id)) {
+        Some(KeyReading::Reported(report)) => decode_hex(&report.public_key),
+        _ => decode_hex(node.status.as_ref()?.public_key.as_ref()?),
+    };
+    Some((Digest(decode_hex(&genesis::hash(file))?), key?))
+}
+
+/// The address that the node advertises. While its pod is recreated, it keeps the previous one.
+pub(super) fn address(node: &BizraNode, observed: &Observed) -> Option<String> {
+    let (spec, service) = (spec_of(node, observed)?, observed.peering.service.as_ref()?);
+    let is_scheduled =
+        observed.pod.as_ref().is_some_and(|pod| pod.status.as_ref().is_some_and(|status| status.host_ip.is_some()));
+    let previous = || node.status.as_ref()?.peering_address.clone().filter(|_| !is_scheduled);
+    peering::address(&node.name_any(), spec, service, observed.pod.as_ref()).or_else(previous)
+}
+
+/// The section. Values that the node would reject are left out, and the Network reports them.
+pub(super) fn configuration(node: &BizraNode, observed: &Observed) -> Option<PeeringConfiguration> {
+    let spec = spec_of(node, observed)?;
+    let members = observed.network.iter().flat_map(|network| &network.spec.members).filter_map(MemberSpec::parse);
+    Some(PeeringConfiguration {
+        addresses: address(node, observed).into_iter().collect(),
+        seeds: spec.seeds.iter().filter(|seed| peering::has_valid_port(seed)).cloned().collect(),
+        members: members.map(|(owner, _)| owner.to_bech32m()).collect(),
+        authorization: observed.peering.authorization.map(|authorization| authorization.to_string()),
+        ..PeeringConfiguration::default()
+    })
+}
