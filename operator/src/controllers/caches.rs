@@ -259,6 +259,7 @@ impl Cached for Pod {
                 phase: status.phase,
                 reason: status.reason,
                 pod_ip: status.pod_ip,
+                host_ip: status.host_ip,
                 conditions: status.conditions,
                 init_container_statuses: status.init_container_statuses.map(all_bare),
                 container_statuses: status.container_statuses.map(all_bare),
