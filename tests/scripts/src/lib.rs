@@ -131,6 +131,9 @@ impl Machine {
             machine.install(program, "")?;
         }
         machine.install("java", "echo 'openjdk version \"21.0.1\" 2023-10-17' >&2")?;
+        machine.install("node", "echo v22.0.0")?;
+        machine.install("npm", "")?;
+        machine.install("openssl", "")?;
         machine.install("protoc", "echo libprotoc 33.1")?;
         machine.install("go", "case $2 in GOVERSION) echo go1.26.8 ;; GOTOOLCHAIN) echo auto ;; esac")?;
         Ok(machine)
