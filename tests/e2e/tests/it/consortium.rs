@@ -125,7 +125,7 @@ async fn print_longest_gap(member: &Member, from: u64, what: &str) -> Result<(),
 }
 
 #[tokio::test]
-#[ignore = "takes about ten minutes; run `make e2e-consortium`"]
+#[ignore = "takes about ten minutes; make test-all runs it"]
 async fn members_found_a_chain_update_at_once_rebuild_one_and_admit_and_expel_another() -> Result<(), ScenarioError> {
     let page = commands(&fs::read_to_string(from_root("docs/consortium.md")).unwrap());
     let [export, genesis, join, check, join_later, fund, save_seed, rebuild] = &page[..] else { panic!("{page:?}") };
