@@ -7,6 +7,7 @@
 #   kind, k3d, minikube   a dedicated cluster named bizra, created with that tool
 #   existing              the cluster in KUBECONFIG; it is never started or stopped, and its nodes pull BIZRA_IMAGE
 #
+# BIZRA_CLUSTER_NAME selects a named embedded cluster, of which several can run side by side.
 # BIZRA_IMAGE_ARCHIVE names an archive of BIZRA_IMAGE that is loaded instead of building one.
 # Setting KUBECONFIG alone does not select a cluster: most shells set it, and it may point to production.
 set -euo pipefail
@@ -36,20 +37,24 @@ make_image() {
 }
 
 embedded() {
-    local programs=${BIZRA_CLUSTER_BIN:-} state=${BIZRA_CLUSTER_DIR:-$cache/cluster/run}
-    if [[ $command != up && $command != image && ! -e $state/state.json ]] && ! grep -qs '^ *bizra-br0:' /proc/net/dev; then
+    local programs=${BIZRA_CLUSTER_BIN:-} base=${BIZRA_CLUSTER_DIR:-$cache/cluster/run} name=${BIZRA_CLUSTER_NAME:-}
+    local state=$base bridge=bizra-br0
+    [[ -z $name ]] || state=${base%/}-$name bridge=bz-$name-br0
+    if [[ $command != up && $command != image && ! -e $state/state.json ]] && ! grep -qs "^ *$bridge:" /proc/net/dev; then
         # Report this without building the cluster's binaries first.
-        echo "there is no embedded cluster on this machine"
+        echo "there is no embedded cluster ${name:+named $name }on this machine"
         [[ $command == down ]] && exit 0
         exit 1
     fi
     local owner
-    owner=$(cat /sys/class/net/bizra-br0/ifalias 2>/dev/null || true)
+    owner=$(cat "/sys/class/net/$bridge/ifalias" 2>/dev/null || true)
     if [[ $command != up && $command != image && ! -e $state/state.json && -e $owner/state.json ]]; then
-        fail "the embedded cluster keeps its state in $owner; to remove it, run: make demo-down BIZRA_CLUSTER_DIR=$owner"
+        local selection=BIZRA_CLUSTER_DIR=$owner
+        [[ -z $name ]] || selection="BIZRA_CLUSTER_DIR=${owner%-"$name"} BIZRA_CLUSTER_NAME=$name"
+        fail "the embedded cluster keeps its state in $owner; to remove it, run: make demo-down $selection"
     fi
     [[ -n $programs ]] || programs=$("$root/tools/cluster/build.sh")
-    export BIZRA_CLUSTER_BIN=$programs BIZRA_CLUSTER_DIR=$state
+    export BIZRA_CLUSTER_BIN=$programs BIZRA_CLUSTER_DIR=$base
     case $command in
         kubeconfig) "$programs/cluster" kubeconfig ;;
         image)

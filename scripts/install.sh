@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # install.sh: builds the product, starts the cluster that CLUSTER selects, loads the image and installs the chart. It
 # prints only progress. Afterwards, `cluster.sh kubeconfig` prints the path of the kubeconfig.
+#
+# With --no-build, it installs BIZRA_IMAGE_ARCHIVE, or the binaries of an earlier build.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/.." && pwd)
@@ -15,8 +17,10 @@ if [[ $cluster == existing ]] && kubectl get crd networks.bizra.io >/dev/null 2>
     exit 1
 fi
 
-"$root/scripts/setup.sh"
-"$here/build.sh"
+if [[ ${1:-} != --no-build ]]; then
+    "$root/scripts/setup.sh"
+    "$here/build.sh"
+fi
 "$here/cluster.sh" up
 "$here/cluster.sh" image
 KUBECONFIG=$("$here/cluster.sh" kubeconfig)
@@ -30,7 +34,7 @@ fi
 # Annotate the pod with the binary's hash, so that a new image under the same tag restarts the operator.
 revision=$(sha256sum "${BIZRA_IMAGE_ARCHIVE:-${CARGO_TARGET_DIR:-$root/target}/release/bizra-image}" | cut -c 1-12)
 echo "helm upgrade --install bizra charts/bizra-operator --namespace bizra-system --create-namespace"
-"$root/scripts/step.sh" helm "$helm" upgrade --install bizra "$root/charts/bizra-operator" \
+"$root/scripts/step.sh" "helm${BIZRA_CLUSTER_NAME:+-$BIZRA_CLUSTER_NAME}" "$helm" upgrade --install bizra "$root/charts/bizra-operator" \
     --namespace bizra-system --create-namespace --wait --timeout 600s \
     --set replicas=1 --set statusIntervalSeconds=2 --set probeIntervalSeconds=2 --set repairCoolDownSeconds=30 \
     --set "image.repository=${image%:*}" --set-string "image.tag=${image##*:}" --set-string "podAnnotations.bizra\.io/binary=$revision"

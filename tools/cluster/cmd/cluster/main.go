@@ -16,6 +16,7 @@ import (
 
 	"bizra.io/cluster/internal/layout"
 	"bizra.io/cluster/internal/lifecycle"
+	"bizra.io/cluster/internal/network"
 	"bizra.io/cluster/internal/node"
 )
 
@@ -28,6 +29,8 @@ const usage = `Run a five-node Kubernetes cluster on this machine, for tests.
   cluster node-off <i>        power off node i (0-4), keeping its disk
   cluster node-on <i>         power on node i
   cluster node-exec <i> <command...>   run a command inside node i
+  cluster partition           cut a named cluster off from the other named clusters
+  cluster reconnect           end the partition
   cluster kubeconfig          print the path of the administrator's kubeconfig
   cluster logs                print the log directories
 
@@ -35,6 +38,8 @@ Environment:
   BIZRA_CLUSTER_DIR      state directory (default $HOME/.cache/bizra/cluster/run)
   BIZRA_CLUSTER_BIN      directory of the binaries from build.sh (default: the directory of this binary)
   BIZRA_CLUSTER_FAMILY   set to ipv6 to create an IPv6-only cluster
+  BIZRA_CLUSTER_NAME     select a named cluster, which runs beside others (state in $BIZRA_CLUSTER_DIR-<name>)
+  BIZRA_CLUSTER_NODES    number of nodes of a new named cluster, 1 to 5 (default 1)
 `
 
 func main() {
@@ -86,6 +91,12 @@ var commands = map[string]command{
 	"node-exec": {-1, true, false, withNode(func(_ context.Context, cluster *lifecycle.Cluster, index int, rest []string) error {
 		return cluster.NodeExec(index, rest)
 	})},
+	"partition": {0, true, true, func(_ context.Context, cluster *lifecycle.Cluster, _ []string, _ io.Writer) error {
+		return cluster.SetReach(network.Partitioned)
+	}},
+	"reconnect": {0, true, true, func(_ context.Context, cluster *lifecycle.Cluster, _ []string, _ io.Writer) error {
+		return cluster.SetReach(network.NodePorts)
+	}},
 	"kubeconfig": {0, true, false, func(_ context.Context, cluster *lifecycle.Cluster, _ []string, out io.Writer) error {
 		_, err := fmt.Fprintln(out, cluster.Layout.Kubeconfig())
 		return err
@@ -104,7 +115,7 @@ func withNode(run func(context.Context, *lifecycle.Cluster, int, []string) error
 	return func(ctx context.Context, cluster *lifecycle.Cluster, arguments []string, _ io.Writer) error {
 		index, err := strconv.Atoi(arguments[0])
 		if err != nil {
-			return fmt.Errorf("%q is not a node index (0 to %d)", arguments[0], layout.NodeCount-1)
+			return fmt.Errorf("%q is not a node index (0 to %d)", arguments[0], cluster.Layout.NodeCount()-1)
 		}
 		return run(ctx, cluster, index, arguments[1:])
 	}

@@ -21,7 +21,8 @@ import (
 // timeout limits the wait for the kernel to release a resource.
 const timeout = 20 * time.Second
 
-// Sweep removes everything. It continues after an error, to remove as much as possible, and returns all errors.
+// Sweep removes everything. It continues after an error, to remove as much as possible, and returns all errors. The
+// caller must hold machine.Lock.
 func Sweep(place layout.Layout, state layout.State, hierarchies []cgroup.Hierarchy) error {
 	var failures []error
 	attempt := func(what string, err error) {
@@ -34,15 +35,23 @@ func Sweep(place layout.Layout, state layout.State, hierarchies []cgroup.Hierarc
 	for _, node := range place.Nodes() {
 		attempt("disconnecting "+node.Name(), network.DisconnectNode(node, state.Addresses))
 	}
-	links, err := network.Links()
+	links, err := network.Links(place)
 	attempt("listing links", err)
 	for _, link := range links {
 		attempt("removing link "+link, network.RemoveLink(link))
 	}
-	attempt("removing control groups", cgroup.Remove(hierarchies, layout.Cgroup, timeout))
+	// Without its rules, a remaining bridge would forward to the machine's other networks.
+	if len(failures) == 0 {
+		attempt("removing firewall rules", network.RemoveFirewall(place))
+	}
+	attempt("removing control groups", cgroup.Remove(hierarchies, place.Cgroup(), timeout))
 	attempt("unmounting", unmount(place))
 	attempt("releasing loop devices", releaseLoopDevices(place))
-	attempt("restoring the machine", machine.Restore(state))
+	others, err := network.Others(place)
+	if err == nil {
+		err = machine.Restore(place, machine.ToRestore(state, others))
+	}
+	attempt("restoring the machine", err)
 	if len(failures) > 0 {
 		// Keep the state, which a retry needs.
 		return errors.Join(failures...)
@@ -60,7 +69,7 @@ func Sweep(place layout.Layout, state layout.State, hierarchies []cgroup.Hierarc
 // killAll repeats, because a process may have started another just before it was killed.
 func killAll(place layout.Layout, state layout.State, hierarchies []cgroup.Hierarchy) (ended []process.Record, err error) {
 	for range 5 {
-		records := processesOf(state, hierarchies)
+		records := processesOf(place, state, hierarchies)
 		names := controlplane.Names
 		for _, node := range place.Nodes() {
 			names = append(names, node.Name())
@@ -83,13 +92,13 @@ func killAll(place layout.Layout, state layout.State, hierarchies []cgroup.Hiera
 }
 
 // processesOf finds the cluster's processes without their records: by the ID in their environment and by cgroup.
-func processesOf(state layout.State, hierarchies []cgroup.Hierarchy) []process.Record {
+func processesOf(place layout.Layout, state layout.State, hierarchies []cgroup.Hierarchy) []process.Record {
 	records := process.Marked(state.Instance)
 	known := map[int]bool{}
 	for _, record := range records {
 		known[record.Pid] = true
 	}
-	for _, pid := range cgroup.Processes(hierarchies, layout.Cgroup) {
+	for _, pid := range cgroup.Processes(hierarchies, place.Cgroup()) {
 		if record, err := process.RecordOf(pid); err == nil && record.Alive() && !known[pid] {
 			records = append(records, record)
 		}

@@ -35,16 +35,21 @@ func Inspect(place layout.Layout, state layout.State, hierarchies []cgroup.Hiera
 	if err != nil {
 		return nil, err
 	}
-	links, err := network.Links()
+	links, err := network.Links(place)
 	if err != nil {
 		return nil, err
 	}
+	others, err := network.Others(place)
+	if err != nil {
+		return nil, err
+	}
+	state = machine.ToRestore(state, others)
 	var loops []string
 	for _, device := range loopdevice.Below(devices, place.Dir) {
 		loops = append(loops, device.Path+" ("+device.Backing+")")
 	}
 	var processes []string
-	for _, record := range processesOf(state, hierarchies) {
+	for _, record := range processesOf(place, state, hierarchies) {
 		status, err := process.StatusOf(record.Pid)
 		if err == nil {
 			processes = append(processes, fmt.Sprintf("%d (%s)", record.Pid, status.Name))
@@ -56,14 +61,14 @@ func Inspect(place layout.Layout, state layout.State, hierarchies []cgroup.Hiera
 			directories = append(directories, directory)
 		}
 	}
-	rules := slices.DeleteFunc(machine.FirewallRules(), func(rule string) bool { return slices.Contains(state.FirewallRules, rule) })
+	rules := slices.DeleteFunc(machine.FirewallRules(place), func(rule string) bool { return slices.Contains(state.FirewallRules, rule) })
 	return []Finding{
 		{"processes", processes},
 		{"mounts", MountsBelow(string(table), place.Dir)},
 		{"loop devices", loops},
 		{"namespaces", Namespaces(state)},
 		{"links and routes", links},
-		{"cgroups", cgroup.Existing(hierarchies, layout.Cgroup)},
+		{"cgroups", cgroup.Existing(hierarchies, place.Cgroup())},
 		{"iptables and nftables rules", rules},
 		{"kernel settings", changedSettings(state)},
 		{"folders", directories},

@@ -20,9 +20,6 @@ import (
 // Names lists the processes in the order in which they start.
 var Names = []string{"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "coredns"}
 
-// Cgroup holds the control plane's processes.
-const Cgroup = layout.Cgroup + "/control-plane"
-
 // timeout limits the startup time and is sized for a loaded machine. Startup usually takes a few seconds.
 const timeout = 2 * time.Minute
 
@@ -113,7 +110,8 @@ func (c ControlPlane) Ensure(name string) (bool, error) {
 			_ = os.Remove(c.Layout.Path(socket))
 		}
 	}
-	if err := cgroup.Create(c.Hierarchies, Cgroup); err != nil {
+	group := c.Layout.Cgroup() + "/control-plane"
+	if err := cgroup.Create(c.Hierarchies, group); err != nil {
 		return false, err
 	}
 	record, err = process.Start(process.Command{
@@ -126,7 +124,7 @@ func (c ControlPlane) Ensure(name string) (bool, error) {
 	if err := record.Write(c.Layout.Record(name)); err != nil {
 		return false, err
 	}
-	if err := cgroup.Join(c.Hierarchies, Cgroup, record.Pid); err != nil {
+	if err := cgroup.Join(c.Hierarchies, group, record.Pid); err != nil {
 		if !record.Alive() {
 			return false, fmt.Errorf("%s exited immediately; see %s", name, c.Layout.Log(name))
 		}

@@ -11,14 +11,9 @@ import (
 )
 
 const (
-	// NodeCount is the number of Kubernetes nodes: one for each of four validators, and a spare.
+	// NodeCount is the number of nodes in the default cluster: one for each of four validators, and a spare. No cluster
+	// has more.
 	NodeCount = 5
-	// Bridge is the link in the root network namespace that connects all nodes.
-	Bridge = "bizra-br0"
-	// LinkPrefix is the name prefix of every link that the cluster creates in the root network namespace.
-	LinkPrefix = "bizra-"
-	// Cgroup is the directory in every cgroup hierarchy that holds the cluster's processes.
-	Cgroup = "bizra"
 	// InstanceVariable is the environment variable that marks every process of a cluster with the cluster's random ID.
 	InstanceVariable = "BIZRA_CLUSTER_INSTANCE"
 	// ContainerdSocket is containerd's address inside a node.
@@ -34,8 +29,12 @@ const (
 // Hidden lists the directories that each node mounts over. No file that the cluster needs may be under them.
 var Hidden = []string{"/run", "/var/run", "/var/log", "/var/lib/kubelet", "/var/lib/cni", "/proc"}
 
-// Layout holds the state directory and the binary directory of one cluster.
+// Layout holds the name, the size and the directories of one cluster.
 type Layout struct {
+	// Name is empty for the default cluster.
+	Name string
+	// Size is the number of nodes of a named cluster, and zero for the default cluster.
+	Size int
 	// Dir holds all state; it is removed by `down`.
 	Dir string
 	// Bin holds the binaries from build.sh.
@@ -43,7 +42,7 @@ type Layout struct {
 }
 
 // FromEnvironment reads BIZRA_CLUSTER_DIR and BIZRA_CLUSTER_BIN. The defaults are the user's cache directory and the
-// directory of the running binary.
+// directory of the running binary. A named cluster appends its name to the state directory.
 func FromEnvironment() (Layout, error) {
 	dir, bin := os.Getenv("BIZRA_CLUSTER_DIR"), os.Getenv("BIZRA_CLUSTER_BIN")
 	if dir == "" {
@@ -77,7 +76,7 @@ func FromEnvironment() (Layout, error) {
 		}
 		*directory.target = absolute
 	}
-	return layout, nil
+	return layout.named(os.Getenv(NameVariable), os.Getenv(NodesVariable))
 }
 
 // Path joins parts to the state directory.
@@ -120,7 +119,7 @@ func (l Layout) Node(index int) Node { return Node{Layout: l, Index: index} }
 
 // Nodes returns the layouts of all nodes.
 func (l Layout) Nodes() []Node {
-	nodes := make([]Node, NodeCount)
+	nodes := make([]Node, l.NodeCount())
 	for i := range nodes {
 		nodes[i] = l.Node(i)
 	}
@@ -134,13 +133,13 @@ func (n Node) Name() string { return fmt.Sprintf("node%d", n.Index) }
 func (n Node) Zone() string { return "zone-" + string(rune('a'+n.Index%3)) }
 
 // Link is the node's link in the root network namespace.
-func (n Node) Link() string { return fmt.Sprintf("%sv%d", LinkPrefix, n.Index) }
+func (n Node) Link() string { return fmt.Sprintf("%sv%d", n.Layout.LinkPrefix(), n.Index) }
 
 // HardwareAddress is fixed, so that neighbor caches stay valid when the node is powered off and on.
 func (n Node) HardwareAddress() string { return fmt.Sprintf("02:b1:2a:00:00:%02x", 0x10+n.Index) }
 
 // Cgroup is the parent of the node's processes and Pods.
-func (n Node) Cgroup() string { return filepath.Join(Cgroup, n.Name()) }
+func (n Node) Cgroup() string { return filepath.Join(n.Layout.Cgroup(), n.Name()) }
 
 // Path joins parts to the node's directory.
 func (n Node) Path(parts ...string) string {
@@ -185,6 +184,10 @@ func ChooseAddresses(family string, inUse []netip.Prefix) (Addresses, error) {
 			return Addresses{}, fmt.Errorf("%s=%s: it must be ipv4 or ipv6", FamilyVariable, family)
 		}
 	}
+	return firstFree(plans, inUse)
+}
+
+func firstFree(plans []Addresses, inUse []netip.Prefix) (Addresses, error) {
 	for _, plan := range plans {
 		if !plan.overlaps(inUse) {
 			return plan, nil

@@ -67,13 +67,15 @@ func TestAddressesOfAPlanForIPv6(t *testing.T) {
 }
 
 func TestNamesFitKernelLengthLimits(t *testing.T) {
-	for _, node := range (Layout{Dir: "/state"}).Nodes() {
-		if len(node.Link()) > 15 || !strings.HasPrefix(node.Link(), LinkPrefix) {
-			t.Errorf("%s is not a valid link name", node.Link())
+	for _, place := range []Layout{{}, {Name: "longest8"}} {
+		for _, node := range place.Nodes() {
+			if len(node.Link()) > 15 || !strings.HasPrefix(node.Link(), place.LinkPrefix()) {
+				t.Errorf("%s is not a valid link name", node.Link())
+			}
 		}
-	}
-	if len(Bridge) > 15 || !strings.HasPrefix(Bridge, LinkPrefix) {
-		t.Errorf("%s is not a valid bridge name", Bridge)
+		if len(place.Bridge()) > 15 || !strings.HasPrefix(place.Bridge(), place.LinkPrefix()) {
+			t.Errorf("%s is not a valid bridge name", place.Bridge())
+		}
 	}
 }
 

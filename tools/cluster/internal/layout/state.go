@@ -15,6 +15,9 @@ import (
 type State struct {
 	// Instance is the random ID in the environment of every process of this cluster.
 	Instance string `json:"instance"`
+	// Name and Size are those of a named cluster's Layout.
+	Name string `json:"name,omitempty"`
+	Size int    `json:"size,omitempty"`
 	// Bin is the directory of the binaries that the cluster was started with.
 	Bin string `json:"bin"`
 	// Boot is the machine's boot ID. If it has changed, none of the cluster's processes is running.

@@ -12,6 +12,8 @@ import (
 
 	"bizra.io/cluster/internal/cleanup"
 	"bizra.io/cluster/internal/image"
+	"bizra.io/cluster/internal/layout"
+	"bizra.io/cluster/internal/network"
 )
 
 // Down removes the cluster and all of its resources from the machine, and prints what it checked.
@@ -19,6 +21,10 @@ func (c *Cluster) Down() error {
 	if os.Geteuid() != 0 {
 		return errors.New("removing the cluster needs root: run this with sudo")
 	}
+	return exclusively(c.down)
+}
+
+func (c *Cluster) down() error {
 	if err := c.refuseOther(); err != nil {
 		return err
 	}
@@ -39,6 +45,14 @@ func (c *Cluster) Down() error {
 	}
 	c.progress.say("the cluster is down; verified that none of these remain: %s", strings.Join(kinds, ", "))
 	return nil
+}
+
+// SetReach partitions a named cluster from the others, or reconnects it. The machine can still reach it.
+func (c *Cluster) SetReach(reach network.Reach) error {
+	if c.Layout.Name == "" {
+		return fmt.Errorf("only named clusters are connected to each other; set %s", layout.NameVariable)
+	}
+	return network.SetFirewall(c.Layout, c.State.Addresses, reach)
 }
 
 // NodeOff powers off a node.

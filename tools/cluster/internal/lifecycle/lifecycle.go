@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -57,15 +58,25 @@ func New(out io.Writer) (*Cluster, error) {
 	}
 	cluster := &Cluster{Layout: place, Hierarchies: hierarchies,
 		progress: progress{out: out, start: time.Now(), mutex: &sync.Mutex{}}}
-	return cluster, cluster.load()
+	err = cluster.load()
+	if errors.Is(err, errOtherName) {
+		return nil, err
+	}
+	return cluster, err
 }
+
+var errOtherName = errors.New("the state directory belongs to another cluster")
 
 func (c *Cluster) load() error {
 	state, err := c.Layout.Load()
 	if err != nil {
 		return err
 	}
-	c.State = state
+	if state.Name != c.Layout.Name {
+		return fmt.Errorf("%w: %s was created with %s=%q; set BIZRA_CLUSTER_DIR as it was then", errOtherName, c.Layout.Dir,
+			layout.NameVariable, state.Name)
+	}
+	c.State, c.Layout.Size = state, state.Size
 	// A running cluster keeps using the binaries it was started with, as long as they exist.
 	if _, err := os.Stat(filepath.Join(state.Bin, "agent")); err == nil {
 		c.Layout.Bin = state.Bin
@@ -97,14 +108,28 @@ func (c *Cluster) Lock() (unlock func(), err error) {
 	return func() { file.Close() }, nil
 }
 
+// exclusively runs a step that must not overlap with the creation or removal of another cluster.
+func exclusively(step func() error) error {
+	unlock, err := machine.Lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	return step()
+}
+
 // refuseOther protects a cluster with another state directory, because link and cgroup names are global to the machine.
 func (c *Cluster) refuseOther() error {
-	owner := network.Owner()
+	owner := network.Owner(c.Layout)
 	if owner == "" || owner == c.Layout.Dir {
 		return nil
 	}
 	if _, err := os.Stat(filepath.Join(owner, "state.json")); err != nil {
 		return nil // only leftovers
+	}
+	if name := c.Layout.Name; name != "" {
+		return fmt.Errorf("a cluster named %s with its state in %s is running on this machine; choose another name, or set "+
+			"BIZRA_CLUSTER_DIR=%s to use it", name, owner, strings.TrimSuffix(owner, "-"+name))
 	}
 	return fmt.Errorf("a cluster with its state in %s is running on this machine; remove it with `BIZRA_CLUSTER_DIR=%s cluster down`, "+
 		"or set BIZRA_CLUSTER_DIR to use it", owner, owner)
@@ -116,8 +141,8 @@ func (c *Cluster) controlPlane() controlplane.ControlPlane {
 
 // Node returns a handle to control one node.
 func (c *Cluster) Node(index int) (node.Node, error) {
-	if index < 0 || index >= layout.NodeCount {
-		return node.Node{}, fmt.Errorf("there is no node %d: nodes are 0 to %d", index, layout.NodeCount-1)
+	if index < 0 || index >= c.Layout.NodeCount() {
+		return node.Node{}, fmt.Errorf("there is no node %d: nodes are 0 to %d", index, c.Layout.NodeCount()-1)
 	}
 	runc, err := exec.LookPath("runc")
 	if err != nil {
@@ -137,9 +162,9 @@ func (c *Cluster) Node(index int) (node.Node, error) {
 
 // eachNode runs a function for all nodes concurrently.
 func (c *Cluster) eachNode(work func(node.Node) error) error {
-	failures := make([]error, layout.NodeCount)
+	failures := make([]error, c.Layout.NodeCount())
 	var group sync.WaitGroup
-	for index := range layout.NodeCount {
+	for index := range c.Layout.NodeCount() {
 		group.Go(func() {
 			target, err := c.Node(index)
 			if err == nil {

@@ -32,24 +32,26 @@ func (c *Cluster) Up(ctx context.Context) error {
 		return err
 	case ctx.Err() != nil:
 		c.progress.say("interrupted; removing the partly started cluster")
-		return errors.Join(err, cleanup.Sweep(c.Layout, c.State, c.Hierarchies))
+		return errors.Join(err, exclusively(func() error { return cleanup.Sweep(c.Layout, c.State, c.Hierarchies) }))
 	default:
-		c.progress.say("keeping the partly started cluster so that you can read its logs; remove it with `make demo-down`")
+		c.progress.say("keeping the partly started cluster so that you can read its logs; remove it with `%s`", c.removal())
 		return err
 	}
+}
+
+// removal is the command that removes this cluster.
+func (c *Cluster) removal() string {
+	if c.Layout.Name == "" {
+		return "make demo-down"
+	}
+	return fmt.Sprintf("make cluster-down %s=%s", layout.NameVariable, c.Layout.Name)
 }
 
 func (c *Cluster) up(ctx context.Context) error {
 	if err := machine.Check(c.Layout); err != nil {
 		return err
 	}
-	if err := c.refuseOther(); err != nil {
-		return err
-	}
-	if err := c.clearRemains(); err != nil {
-		return err
-	}
-	if err := c.prepare(); err != nil {
+	if err := exclusively(c.claim); err != nil {
 		return err
 	}
 	control := c.controlPlane()
@@ -128,10 +130,35 @@ func (c *Cluster) up(ctx context.Context) error {
 	if started.Load() == 0 {
 		c.progress.say("the cluster is already running")
 	} else {
-		c.progress.say("the cluster is up: %d nodes, DNS and volumes work", layout.NodeCount)
+		nodes := "1 node"
+		if count := c.Layout.NodeCount(); count > 1 {
+			nodes = fmt.Sprintf("%d nodes", count)
+		}
+		c.progress.say("the cluster is up: %s, DNS and volumes work", nodes)
 	}
 	fmt.Fprintf(c.progress.out, "export KUBECONFIG=%s\n", c.Layout.Kubeconfig())
 	return nil
+}
+
+// claim reserves the cluster's names and addresses on the machine.
+func (c *Cluster) claim() error {
+	if err := c.refuseOther(); err != nil {
+		return err
+	}
+	if err := c.clearRemains(); err != nil {
+		return err
+	}
+	requested, err := layout.FromEnvironment()
+	if err != nil {
+		return err
+	}
+	if c.State.Instance == "" {
+		c.Layout.Size = requested.Size
+	} else if os.Getenv(layout.NodesVariable) != "" && requested.Size != c.Layout.Size {
+		return fmt.Errorf("the size of the running cluster does not match %s=%d; remove it first: %s", layout.NodesVariable,
+			requested.Size, c.removal())
+	}
+	return c.prepare()
 }
 
 // clearRemains removes the leftovers of an interrupted run or a reboot.
@@ -168,18 +195,24 @@ func (c *Cluster) clearRemains() error {
 // prepare creates everything except the processes.
 func (c *Cluster) prepare() error {
 	if c.State.Instance == "" {
-		inUse, err := network.InUse()
+		inUse, err := network.InUse(c.Layout)
 		if err != nil {
 			return err
 		}
-		addresses, err := layout.ChooseAddresses(os.Getenv(layout.FamilyVariable), inUse)
+		addresses, err := c.Layout.ChooseAddresses(os.Getenv(layout.FamilyVariable), inUse)
 		if err != nil {
 			return err
 		}
-		c.State = layout.State{Instance: layout.NewInstance(), Bin: c.Layout.Bin, Addresses: addresses}
-		if err := machine.Observe(&c.State); err != nil {
+		c.State = layout.State{Instance: layout.NewInstance(), Name: c.Layout.Name, Size: c.Layout.Size, Bin: c.Layout.Bin,
+			Addresses: addresses}
+		if err := machine.Observe(c.Layout, &c.State); err != nil {
 			return err
 		}
+		others, err := network.Others(c.Layout)
+		if err != nil {
+			return err
+		}
+		machine.Inherit(&c.State, others)
 		// Record the state before the first change, so that an interrupted run can be undone.
 		if err := os.MkdirAll(c.Layout.Dir, 0o755); err != nil {
 			return err
@@ -194,10 +227,10 @@ func (c *Cluster) prepare() error {
 			addresses.Services)
 	}
 	if family := os.Getenv(layout.FamilyVariable); family != "" && !c.State.Addresses.IsOf(family) {
-		return fmt.Errorf("the address family of the running cluster does not match %s=%s; remove it first: make demo-down",
-			layout.FamilyVariable, family)
+		return fmt.Errorf("the address family of the running cluster does not match %s=%s; remove it first: %s",
+			layout.FamilyVariable, family, c.removal())
 	}
-	if err := machine.Prepare(c.State); err != nil {
+	if err := machine.Prepare(c.Layout, c.State); err != nil {
 		return err
 	}
 	if err := pki.WriteCluster(c.Layout, c.State.Addresses); err != nil {
@@ -209,7 +242,10 @@ func (c *Cluster) prepare() error {
 	if err := c.keepPauseImage(); err != nil {
 		return fmt.Errorf("building the sandbox image: %w", err)
 	}
-	return network.EnsureBridge(c.State.Addresses, c.Layout.Dir)
+	if err := network.EnsureBridge(c.Layout, c.State.Addresses); err != nil || c.Layout.Name == "" {
+		return err
+	}
+	return c.SetReach(network.NodePorts)
 }
 
 func (c *Cluster) keepPauseImage() error {
@@ -324,7 +360,7 @@ func (c *Cluster) LoadImage(ctx context.Context, path string) error {
 		return err
 	}
 	c.progress.say("%s: loaded into %d nodes, %d already had it, %d are off and will load it when they start", strings.Join(archive.Names, ", "),
-		loaded.Load(), layout.NodeCount-loaded.Load()-off.Load(), off.Load())
+		loaded.Load(), int32(c.Layout.NodeCount())-loaded.Load()-off.Load(), off.Load())
 	return nil
 }
 

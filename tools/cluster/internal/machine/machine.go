@@ -79,7 +79,7 @@ func BootID() string {
 }
 
 // Observe records the machine's state before the cluster changes it.
-func Observe(state *layout.State) error {
+func Observe(place layout.Layout, state *layout.State) error {
 	state.Boot = BootID()
 	state.Sysctls = map[string]string{}
 	for _, setting := range settings {
@@ -93,22 +93,22 @@ func Observe(state *layout.State) error {
 			state.CreatedFolders = append(state.CreatedFolders, directory)
 		}
 	}
-	for _, rule := range rules {
+	for _, rule := range rules(place) {
 		if rule.needed() {
 			state.FirewallChains = append(state.FirewallChains, rule.chain)
 		}
 	}
-	state.FirewallRules = FirewallRules()
+	state.FirewallRules = FirewallRules(place)
 	return nil
 }
 
 // FirewallRules lists the rules that name a link of the cluster.
-func FirewallRules() []string {
+func FirewallRules(place layout.Layout) []string {
 	var found []string
 	for _, command := range [][]string{{"iptables-save"}, {"nft", "list", "ruleset"}} {
 		// If the program is not installed, it cannot have created any rules.
 		text, _ := exec.Command(command[0], command[1:]...).Output()
-		found = append(found, linesWith(string(text), layout.LinkPrefix)...)
+		found = append(found, linesWith(string(text), place.LinkPrefix())...)
 	}
 	return found
 }
@@ -124,13 +124,13 @@ func linesWith(text, name string) []string {
 }
 
 // Prepare makes the changes that Observe planned.
-func Prepare(state layout.State) error {
+func Prepare(place layout.Layout, state layout.State) error {
 	for _, directory := range mountPoints {
 		if err := os.MkdirAll(directory, 0o755); err != nil {
 			return fmt.Errorf("creating the mount point %s: %w", directory, err)
 		}
 	}
-	for _, rule := range rules {
+	for _, rule := range rules(place) {
 		if slices.Contains(state.FirewallChains, rule.chain) && !rule.exists() {
 			if output, err := rule.iptables("-I").CombinedOutput(); err != nil {
 				return fmt.Errorf("adding a firewall rule for the nodes: %w: %s", err, bytes.TrimSpace(output))
@@ -154,9 +154,16 @@ type rule struct {
 	arguments []string
 }
 
-var rules = []rule{
-	{"FORWARD", []string{"-i", layout.Bridge, "-o", layout.Bridge, "-j", "ACCEPT"}},
-	{"INPUT", []string{"-i", layout.Bridge, "-j", "ACCEPT"}},
+func rules(place layout.Layout) []rule {
+	destination := place.Bridge()
+	if place.Name != "" {
+		// The clusters' own nftables rules restrict this traffic further.
+		destination = layout.NamedLinkPrefix + "+"
+	}
+	return []rule{
+		{"FORWARD", []string{"-i", place.Bridge(), "-o", destination, "-j", "ACCEPT"}},
+		{"INPUT", []string{"-i", place.Bridge(), "-j", "ACCEPT"}},
+	}
 }
 
 func (r rule) iptables(action string) *exec.Cmd {
@@ -176,7 +183,7 @@ func (r rule) mayDrop(listed string) bool {
 func (r rule) exists() bool { return r.iptables("-C").Run() == nil }
 
 // Restore undoes every change.
-func Restore(state layout.State) error {
+func Restore(place layout.Layout, state layout.State) error {
 	var failures []error
 	for setting, value := range state.Sysctls {
 		path := filepath.Join("/proc/sys", setting)
@@ -190,7 +197,7 @@ func Restore(state layout.State) error {
 			failures = append(failures, fmt.Errorf("removing the mount point %s: %w", directory, err))
 		}
 	}
-	for _, rule := range rules {
+	for _, rule := range rules(place) {
 		if slices.Contains(state.FirewallChains, rule.chain) && rule.exists() {
 			failures = append(failures, rule.iptables("-D").Run())
 		}

@@ -1,5 +1,6 @@
 // Package network builds the cluster's network: a bridge in the root network namespace, a link from it into each node,
 // and the routes to the Pods. Nothing is masqueraded, so a Pod's source address is always preserved.
+// Named clusters are also routed to each other, through a firewall.
 package network
 
 import (
@@ -21,14 +22,14 @@ func network(prefix netip.Prefix) *net.IPNet {
 }
 
 // InUse lists the ranges that the machine routes over links that are not the cluster's.
-func InUse() ([]netip.Prefix, error) {
+func InUse(place layout.Layout) ([]netip.Prefix, error) {
 	links, err := netlink.LinkList()
 	if err != nil {
 		return nil, fmt.Errorf("listing links: %w", err)
 	}
 	ours := map[int]bool{}
 	for _, link := range links {
-		ours[link.Attrs().Index] = strings.HasPrefix(link.Attrs().Name, layout.LinkPrefix)
+		ours[link.Attrs().Index] = strings.HasPrefix(link.Attrs().Name, place.LinkPrefix())
 	}
 	routes, err := netlink.RouteList(nil, netlink.FAMILY_ALL)
 	if err != nil {
@@ -47,21 +48,21 @@ func InUse() ([]netip.Prefix, error) {
 }
 
 // EnsureBridge creates the bridge, with the cluster's state directory as its alias.
-func EnsureBridge(addresses layout.Addresses, owner string) error {
-	bridge, err := netlink.LinkByName(layout.Bridge)
+func EnsureBridge(place layout.Layout, addresses layout.Addresses) error {
+	bridge, err := netlink.LinkByName(place.Bridge())
 	if errors.As(err, &netlink.LinkNotFoundError{}) {
 		attributes := netlink.NewLinkAttrs()
-		attributes.Name = layout.Bridge
+		attributes.Name = place.Bridge()
 		if err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: attributes}); err != nil {
-			return fmt.Errorf("creating the bridge %s: %w", layout.Bridge, err)
+			return fmt.Errorf("creating the bridge %s: %w", place.Bridge(), err)
 		}
-		bridge, err = netlink.LinkByName(layout.Bridge)
+		bridge, err = netlink.LinkByName(place.Bridge())
 	}
 	if err != nil {
-		return fmt.Errorf("finding the bridge %s: %w", layout.Bridge, err)
+		return fmt.Errorf("finding the bridge %s: %w", place.Bridge(), err)
 	}
-	if err := netlink.LinkSetAlias(bridge, owner); err != nil {
-		return fmt.Errorf("setting the alias of %s: %w", layout.Bridge, err)
+	if err := netlink.LinkSetAlias(bridge, place.Dir); err != nil {
+		return fmt.Errorf("setting the alias of %s: %w", place.Bridge(), err)
 	}
 	return open(bridge, addresses.Bridge(), addresses)
 }
@@ -84,19 +85,34 @@ func open(link netlink.Link, own netip.Addr, addresses layout.Addresses) error {
 }
 
 // Owner returns the state directory of the cluster that owns the bridge, or an empty string if there is no bridge.
-func Owner() string {
-	bridge, err := netlink.LinkByName(layout.Bridge)
+func Owner(place layout.Layout) string {
+	bridge, err := netlink.LinkByName(place.Bridge())
 	if err != nil {
 		return ""
 	}
 	return bridge.Attrs().Alias
 }
 
+// Others returns the state directories of the machine's other clusters, from the aliases of their bridges.
+func Others(place layout.Layout) ([]string, error) {
+	links, err := netlink.LinkList()
+	if err != nil {
+		return nil, fmt.Errorf("listing links: %w", err)
+	}
+	var directories []string
+	for _, link := range links {
+		if name := link.Attrs().Name; layout.IsBridge(name) && name != place.Bridge() {
+			directories = append(directories, link.Attrs().Alias)
+		}
+	}
+	return directories, nil
+}
+
 // ConnectNode connects the network namespace of process `pid` to the bridge and adds the route to the node's Pods.
 func ConnectNode(node layout.Node, addresses layout.Addresses, pid int) error {
-	bridge, err := netlink.LinkByName(layout.Bridge)
+	bridge, err := netlink.LinkByName(node.Layout.Bridge())
 	if err != nil {
-		return fmt.Errorf("finding the bridge %s: %w", layout.Bridge, err)
+		return fmt.Errorf("finding the bridge %s: %w", node.Layout.Bridge(), err)
 	}
 	if err := RemoveLink(node.Link()); err != nil {
 		return err
@@ -126,9 +142,9 @@ func Repair(node layout.Node, addresses layout.Addresses) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("finding link %s: %w", node.Link(), err)
 	}
-	bridge, err := netlink.LinkByName(layout.Bridge)
+	bridge, err := netlink.LinkByName(node.Layout.Bridge())
 	if err != nil {
-		return false, fmt.Errorf("finding the bridge %s: %w", layout.Bridge, err)
+		return false, fmt.Errorf("finding the bridge %s: %w", node.Layout.Bridge(), err)
 	}
 	if link.Attrs().MasterIndex != bridge.Attrs().Index {
 		if err := netlink.LinkSetMaster(link, bridge); err != nil {
@@ -177,14 +193,14 @@ func RemoveLink(name string) error {
 }
 
 // Links lists the cluster's links in the root namespace.
-func Links() ([]string, error) {
+func Links(place layout.Layout) ([]string, error) {
 	links, err := netlink.LinkList()
 	if err != nil {
 		return nil, fmt.Errorf("listing links: %w", err)
 	}
 	var names []string
 	for _, link := range links {
-		if strings.HasPrefix(link.Attrs().Name, layout.LinkPrefix) {
+		if strings.HasPrefix(link.Attrs().Name, place.LinkPrefix()) {
 			names = append(names, link.Attrs().Name)
 		}
 	}
@@ -192,7 +208,7 @@ func Links() ([]string, error) {
 }
 
 // ConfigureNode is run inside a node's namespace.
-func ConfigureNode(index int, addresses layout.Addresses) error {
+func ConfigureNode(node layout.Node, addresses layout.Addresses) error {
 	loopback, err := netlink.LinkByName("lo")
 	if err != nil {
 		return fmt.Errorf("finding lo: %w", err)
@@ -204,14 +220,14 @@ func ConfigureNode(index int, addresses layout.Addresses) error {
 	if err != nil {
 		return fmt.Errorf("finding eth0: %w", err)
 	}
-	if err := open(link, addresses.Node(index), addresses); err != nil {
+	if err := open(link, addresses.Node(node.Index), addresses); err != nil {
 		return err
 	}
 	if err := route(addresses.Everywhere(), addresses.Bridge()); err != nil {
 		return err
 	}
-	for other := range layout.NodeCount {
-		if other != index {
+	for other := range node.Layout.NodeCount() {
+		if other != node.Index {
 			if err := route(addresses.PodsOf(other), addresses.Node(other)); err != nil {
 				return err
 			}

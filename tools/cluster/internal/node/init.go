@@ -50,13 +50,14 @@ func Init(arguments []string) error {
 	if err != nil {
 		return err
 	}
+	node.Layout.Name, node.Layout.Size = state.Name, state.Size
 	if err := unix.Sethostname([]byte(node.Name())); err != nil {
 		return fmt.Errorf("setting the host name: %w", err)
 	}
 	if err := mount(node); err != nil {
 		return err
 	}
-	if err := network.ConfigureNode(index, state.Addresses); err != nil {
+	if err := network.ConfigureNode(node, state.Addresses); err != nil {
 		return err
 	}
 	removeStaleSockets()
