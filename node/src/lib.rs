@@ -30,6 +30,7 @@ pub mod block_store;
 #[cfg(test)]
 mod chain_testing;
 pub mod cli;
+mod clock;
 pub mod configuration;
 pub mod connections;
 pub mod consensus;

@@ -10,10 +10,10 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use super::external::read_signature;
-use super::genesis::now_milliseconds;
 use super::output::OutputArgs;
 use super::termination::CliError;
 use super::{address, files, owner_key};
+use crate::clock::now_milliseconds;
 use crate::configuration::LoadedGenesis;
 
 /// Arguments of `validator authorize-node`.

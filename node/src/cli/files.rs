@@ -1,8 +1,6 @@
 //! Reads and writes the files that users name in commands.
 
 use std::fs;
-use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use bizra_proto::text;
@@ -10,6 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::termination::CliError;
 use crate::configuration::Configuration;
+use crate::folder;
 use crate::snapshot::DatabaseFolders;
 use crate::storage::format;
 
@@ -53,9 +52,6 @@ pub(super) fn create(path: &Path, content: &[u8]) -> Result<(), CliError> {
 
 /// Writes a file atomically.
 pub(super) fn replace(path: &Path, content: &[u8]) -> Result<(), CliError> {
-    let aside = path.with_added_extension("new");
-    let file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&aside);
-    file.and_then(|mut file| file.write_all(content).and_then(|()| file.sync_all()))
-        .and_then(|()| fs::rename(&aside, path))
+    folder::replace_file(path, content, folder::PRIVATE_MODE)
         .map_err(|error| CliError::Failed(format!("cannot write {}: {error}", path.display())))
 }

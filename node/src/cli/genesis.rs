@@ -4,7 +4,7 @@ use std::fs::OpenOptions;
 use std::io::Write as _;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bizra_proto::ceremony::{Genesis, GenesisAccount, GenesisFile, GenesisValidator, KeyReport, genesis_hash};
 use bizra_proto::parameters::Parameters;
@@ -17,6 +17,7 @@ use super::address;
 use super::output::{OutputArgs, progress};
 use super::termination::CliError;
 use super::{files, members};
+use crate::clock::now_milliseconds;
 
 /// Values that are a date in this century if read as seconds, but early 1970 if read as milliseconds.
 const SECONDS: Range<u64> = 1_000_000_000..10_000_000_000;
@@ -98,40 +99,42 @@ struct Created {
 impl GenesisCommand {
     /// Runs the command and prints the genesis hash, which identifies the chain.
     pub fn run(self) -> Result<(), CliError> {
-        let (epoch_blocks, protocol_version) = (self.epoch_blocks, Protocol::LATEST.version().0);
-        let own = (
-            Vec::new(),
-            Vec::new(),
-            Parameters { epoch_blocks, protocol_version, ..Parameters::default() },
-            self.policy.into(),
-        );
-        let of_members =
-            |GenesisFile { genesis, policy }| (genesis.validators, genesis.accounts, genesis.parameters, policy);
-        let (mut validators, mut accounts, parameters, policy) =
-            members::combine(&self.members, &self.chain_id)?.map_or(own, of_members);
-        let mut newest = parameters.protocol_version;
+        let mut file = members::combine(&self.members, &self.chain_id)?.unwrap_or_else(|| self.empty_genesis());
+        let genesis = &mut file.genesis;
+        let mut newest = genesis.parameters.protocol_version;
         for text in &self.validators {
             let (supported, validator) = read_validator(text)?;
             newest = newest.min(supported);
-            validators.push(validator);
+            genesis.validators.push(validator);
         }
         for text in &self.owners {
-            set_owner(&mut validators, text)?;
+            set_owner(&mut genesis.validators, text)?;
         }
-        let parameters = Parameters { protocol_version: self.protocol_version.unwrap_or(newest), ..parameters };
+        genesis.parameters.protocol_version = self.protocol_version.unwrap_or(newest);
         for text in &self.accounts {
-            accounts.push(read_account(text)?);
+            genesis.accounts.push(read_account(text)?);
         }
-        let time_milliseconds = genesis_time(self.time, now_milliseconds())?;
-        let genesis =
-            Genesis { version: 1, chain_id: self.chain_id, time_milliseconds, validators, accounts, parameters };
-        let file = GenesisFile { genesis, policy };
+        genesis.time_milliseconds = genesis_time(self.time, now_milliseconds())?;
         let genesis_hash = write_genesis(&file, &self.out)?;
         if let Some(warning) = admission_warning(&file) {
             progress(format_args!("warning: {warning}"));
         }
         let made = Created { chain_id: file.genesis.chain_id, genesis_hash, file: self.out };
         self.output.print(&made, |made| format!("{}  {}", made.genesis_hash, made.file.display()))
+    }
+
+    /// A genesis with the settings of the command line, and without validators, accounts or a time.
+    fn empty_genesis(&self) -> GenesisFile {
+        let (epoch_blocks, protocol_version) = (self.epoch_blocks, Protocol::LATEST.version().0);
+        let genesis = Genesis {
+            version: 1,
+            chain_id: self.chain_id.clone(),
+            time_milliseconds: 0,
+            validators: Vec::new(),
+            accounts: Vec::new(),
+            parameters: Parameters { epoch_blocks, protocol_version, ..Parameters::default() },
+        };
+        GenesisFile { genesis, policy: self.policy.into() }
     }
 }
 
@@ -191,12 +194,6 @@ pub(super) fn write_genesis(genesis: &GenesisFile, out: &Path) -> Result<String,
         .and_then(|mut target| target.write_all(&file).and_then(|()| target.sync_all()))
         .map_err(|error| CliError::Failed(format!("cannot write {}: {error}", out.display())))?;
     Ok(hex::encode(genesis_hash(&file)))
-}
-
-/// Returns the milliseconds since 1970, or 0 if the clock is earlier.
-pub(super) fn now_milliseconds() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Builds a genesis validator from a key report.

@@ -10,11 +10,11 @@ use clap::Args;
 use serde::Serialize;
 
 use super::files;
-use super::genesis::now_milliseconds;
 use super::output::{OutputArgs, progress};
 use super::proof::Checked;
 use super::termination::CliError;
 use super::transaction::transaction_id;
+use crate::clock::now_milliseconds;
 use crate::configuration::LoadedGenesis;
 use crate::hexadecimal;
 use crate::light::{Head, LightClient, LightClientError, Proven, Source, Trust, shortest_unbonding};

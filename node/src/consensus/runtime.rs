@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use bizra_driver::signing_record::{Binding, SigningRecord};
 use bizra_driver::wire::PeerMessage;
@@ -23,6 +23,7 @@ use super::metrics::ConsensusMetrics;
 use super::record_file::{RecordFile, RecordFileError};
 use super::verifier::Verifier;
 use crate::block_store::BlockStore;
+use crate::clock::now_milliseconds;
 use crate::configuration::{LoadedGenesis, SyncConfiguration};
 use crate::history::{History, Summary};
 use crate::identity::{ConsensusKey, IdentityError, SignerFolder};
@@ -315,7 +316,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
     let service = SnapshotService::start(service, ready)?;
     let disk = NodeDisk::new(database, blocks, ledger, Some(file), executed, metrics.clone(), (snapshots, maker))?;
 
-    let (mut driver, mut output) = Driver::start(settings, disk, keys, Some(record), now(), wall_clock())?;
+    let (mut driver, mut output) = Driver::start(settings, disk, keys, Some(record), now(), now_milliseconds())?;
     tracing::info!(
         height = driver.core().anchor().height().0,
         view = driver.core().view().0,
@@ -375,13 +376,9 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
         inputs.push(Input::Tick);
         metrics.turns.inc();
         let timer = metrics.turn_seconds.start_timer();
-        output = driver.turn(now(), wall_clock(), inputs)?;
+        output = driver.turn(now(), now_milliseconds(), inputs)?;
         timer.observe_duration();
     }
-}
-
-fn wall_clock() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |elapsed| elapsed.as_millis() as u64)
 }
 
 fn dispatch(output: Output, network: &NetworkHandle, verifier: &Verifier, metrics: &ConsensusMetrics) {

@@ -1,8 +1,7 @@
 //! The light client's trusted state, and the file that stores it between runs.
 
 use std::collections::BTreeMap;
-use std::fs::{self, OpenOptions};
-use std::io::Write as _;
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use bizra_driver::codec::{Reader, Write as _};
@@ -15,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::chain_rules;
 use crate::configuration::LoadedGenesis;
+use crate::folder;
 
 const VERSION: u32 = 1;
 
@@ -197,12 +197,8 @@ impl Trust {
             boundaries: self.boundaries.iter().map(|(epoch, digest)| (*epoch, digest.to_string())).collect(),
         };
         let text = serde_json::to_vec_pretty(&file).map_err(|error| io("encode", path)(error.into()))?;
-        let aside = path.with_added_extension("new");
-        let mut out =
-            OpenOptions::new().write(true).create(true).truncate(true).open(&aside).map_err(io("create", &aside))?;
-        out.write_all(&text).and_then(|()| out.sync_all()).map_err(io("write", &aside))?;
-        fs::rename(&aside, path).map_err(io("replace", path))?;
-        crate::folder::sync_parent(path).map_err(io("sync the directory of", path))
+        folder::replace_file(path, &text, folder::DEFAULT_MODE).map_err(io("write", path))?;
+        folder::sync_parent(path).map_err(io("sync the directory of", path))
     }
 }
 

@@ -1,13 +1,13 @@
 //! The address book on the volume: one record per line, in hex. It only saves a restarted node from depending on its
 //! seed peers, so a missing or damaged file is not an error.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
 use std::path::Path;
+use std::{fs, io};
 
 use bytes::Bytes;
 
 use super::record::AddressRecord;
+use crate::folder;
 
 /// Name of the file in the data directory.
 pub(super) const NAME: &str = "address-book";
@@ -20,9 +20,5 @@ pub(super) fn read(path: &Path) -> Vec<AddressRecord> {
 
 pub(super) fn write(path: &Path, records: &[Bytes]) -> io::Result<()> {
     let text: String = records.iter().map(|record| hex::encode(record) + "\n").collect();
-    let aside = path.with_added_extension("new");
-    let mut file = File::create(&aside)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&aside, path)
+    folder::replace_file(path, text.as_bytes(), folder::DEFAULT_MODE)
 }

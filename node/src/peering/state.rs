@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use bizra_simplex::types::Digest;
 use bizra_transaction::NodeAuthorization;
@@ -14,6 +13,7 @@ use super::contact::{Contact, Failure};
 use super::membership::Membership;
 use super::record::{AddressRecord, Advertisement};
 use super::reservation::Reservation;
+use crate::clock::now_milliseconds;
 use crate::configuration::PeeringConfiguration;
 use crate::identity::ConsensusKey;
 use crate::p2p::Throttle;
@@ -43,11 +43,9 @@ pub(super) struct State {
     pub(super) contacts: BTreeMap<Key, Contact>,
     pub(super) reservation: Reservation,
     pub(super) authorization_error: Option<&'static str>,
+    /// The last configured authorization, and whether its signature is valid for this key and chain.
+    verified: Option<(NodeAuthorization, bool)>,
     copy_warning: Throttle,
-}
-
-fn now_milliseconds() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |elapsed| elapsed.as_millis() as u64)
 }
 
 fn now_seconds() -> u64 {
@@ -75,6 +73,7 @@ impl State {
             contacts: BTreeMap::new(),
             reservation: Reservation::default(),
             authorization_error: None,
+            verified: None,
             copy_warning: Throttle::default(),
         }
     }
@@ -102,10 +101,10 @@ impl State {
     }
 
     /// What this node should advertise. An authorization for another key would invalidate the whole record, so it is
-    /// left out. An expired one stays, so that peers name the expiry as their reason.
+    /// omitted. An expired one stays, so that peers report the expiry as their reason.
     fn advertisement(&mut self) -> Advertisement {
         let configured = self.settings.authorization.as_deref().and_then(NodeAuthorization::parse);
-        let authorization = configured.filter(|authorization| authorization.covers(self.genesis_hash, &self.own_key));
+        let authorization = configured.filter(|authorization| self.is_own(*authorization));
         let error = match authorization {
             None => configured.map(|_| "`peering.authorization` is for another key or chain"),
             Some(valid) => (valid.expiry_seconds <= now_seconds()).then_some("`peering.authorization` has expired"),
@@ -115,6 +114,13 @@ impl State {
         }
         self.authorization_error = error;
         Advertisement { name: self.node_name.clone(), addresses: self.settings.addresses.clone(), authorization }
+    }
+
+    /// True if an authorization is for this key and chain. Verifies the signature only when the authorization changes.
+    fn is_own(&mut self, authorization: NodeAuthorization) -> bool {
+        self.verified.take_if(|(verified, _)| *verified != authorization);
+        let verify = || (authorization, authorization.covers(self.genesis_hash, &self.own_key));
+        self.verified.get_or_insert_with(verify).1
     }
 
     /// Signs a record that supersedes the one with the sequence number `previous`.

@@ -18,8 +18,9 @@ use bizra_proto::parameters::Parameters;
 use bizra_simplex::types::Digest;
 
 use super::{CliError, Devnet};
-use crate::cli::genesis::{now_milliseconds, validator, write_genesis};
+use crate::cli::genesis::{validator, write_genesis};
 use crate::cli::owner_key;
+use crate::clock::now_milliseconds;
 use crate::configuration::{
     Configuration, ListenConfiguration, LoadedGenesis, PeerConfiguration, RetentionConfiguration, SigningConfiguration,
     SyncConfiguration, TlsConfiguration,

@@ -21,7 +21,7 @@ use crate::common::process::{Process, run};
 use crate::common::waiting::wait;
 
 /// The full node of the devnet.
-const FIFTH: usize = 4;
+pub(super) const FIFTH: usize = 4;
 
 fn edit(devnet: &Devnet, node: usize, change: impl FnOnce(&mut Configuration)) {
     let (mut configuration, file) = (devnet.configuration(node), devnet.configuration_file(node));
@@ -30,7 +30,7 @@ fn edit(devnet: &Devnet, node: usize, change: impl FnOnce(&mut Configuration)) {
     fs::rename(format!("{file}.new"), file).unwrap();
 }
 
-fn edit_peering(devnet: &Devnet, node: usize, change: impl FnOnce(&mut PeeringConfiguration)) {
+pub(super) fn edit_peering(devnet: &Devnet, node: usize, change: impl FnOnce(&mut PeeringConfiguration)) {
     edit(devnet, node, |configuration| change(configuration.peering.as_mut().unwrap()));
 }
 
@@ -52,7 +52,7 @@ fn peering(devnet: &Devnet, node: usize) -> PeeringConfiguration {
 }
 
 /// Four validators and a full node, none of which has certificates or configured peers.
-fn consortium(arguments: &[&str]) -> Devnet {
+pub(super) fn consortium(arguments: &[&str]) -> Devnet {
     let devnet = Devnet::with_full_nodes_and(4, 1, arguments);
     for node in 0..5 {
         let peering = Some(peering(&devnet, node));
@@ -61,7 +61,7 @@ fn consortium(arguments: &[&str]) -> Devnet {
     devnet
 }
 
-fn start(devnet: &mut Devnet, validators: usize) {
+pub(super) fn start(devnet: &mut Devnet, validators: usize) {
     (0..validators).for_each(|node| devnet.run(node));
     for node in 0..validators {
         wait_for_count("the available power", validators as u64, || {
@@ -80,7 +80,7 @@ fn seen(devnet: &Devnet, node: usize, other: usize) -> Option<Value> {
     devnet.peers(node)?["nodes"].as_array()?.iter().find(|peer| peer["publicKey"] == key).cloned()
 }
 
-fn blocks_continue(devnet: &Devnet, node: usize) {
+pub(super) fn blocks_continue(devnet: &Devnet, node: usize) {
     devnet.wait_height(node, wait("a height", || devnet.height(node)) + 3);
 }
 
@@ -169,7 +169,7 @@ fn an_authorized_node_joins_becomes_a_validator_and_is_disconnected_when_it_is_e
 }
 
 #[test]
-fn validators_that_are_all_told_to_stop_do_so_one_at_a_time() {
+fn validators_that_all_receive_sigterm_stop_one_at_a_time() {
     let mut devnet = consortium(&[]);
     start(&mut devnet, 4);
     let mut stopping = vec![0, 1, 2, 3];
@@ -213,12 +213,12 @@ fn a_full_node_behind_one_validator_becomes_ready() {
 }
 
 #[test]
-fn a_hostile_member_and_a_thousand_strangers_neither_impersonate_a_node_nor_stop_the_chain() {
+fn a_hostile_member_and_a_thousand_unauthenticated_clients_neither_impersonate_a_node_nor_stop_the_chain() {
     let mut devnet = consortium(&[]);
     // The hostile member has the fourth key, so the chain needs all three others.
     start(&mut devnet, 3);
     let (chain, port, before) = (devnet.genesis().hash, devnet.peering_port(0), seen(&devnet, 0, 1).unwrap());
-    let (hostile, victim, stranger) = (key_of(&devnet, 3), key_of(&devnet, 1), ConsensusKey::generate().unwrap());
+    let (hostile, victim, unauthorized) = (key_of(&devnet, 3), key_of(&devnet, 1), ConsensusKey::generate().unwrap());
     // The address is that of another honest node.
     let record = |key: &ConsensusKey, sequence, authorization| {
         let addresses = vec![format!("127.0.0.1:{}", devnet.peering_port(2))];
@@ -227,13 +227,13 @@ fn a_hostile_member_and_a_thousand_strangers_neither_impersonate_a_node_nor_stop
     };
     let forged = [&victim.public_key()[..], &record(&hostile, u64::MAX, None)[32..]].concat();
     let owner = bizra_client::parse_secret_key(&fs::read(devnet.path("v3/owner.key")).unwrap()).unwrap();
-    let expired = Some(NodeAuthorization::sign(&owner, chain, &stranger.public_key(), 1));
+    let expired = Some(NodeAuthorization::sign(&owner, chain, &unauthorized.public_key(), 1));
 
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let _connections = runtime.block_on(async {
         let verdict = async |key, record| introduce(port, (chain, key), record, |_| {}).await.unwrap();
-        assert_eq!(verdict(&stranger, record(&stranger, 1, None)).await, Err(Rejection::NotAuthorized));
-        assert_eq!(verdict(&stranger, record(&stranger, 1, expired)).await, Err(Rejection::Expired));
+        assert_eq!(verdict(&unauthorized, record(&unauthorized, 1, None)).await, Err(Rejection::NotAuthorized));
+        assert_eq!(verdict(&unauthorized, record(&unauthorized, 1, expired)).await, Err(Rejection::Expired));
         assert_eq!(verdict(&hostile, forged.into()).await, Err(Rejection::Malformed));
         // Even the key's holder cannot go back to an older record.
         assert_eq!(verdict(&victim, record(&victim, 1, None)).await, Ok(()));
