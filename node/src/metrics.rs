@@ -9,6 +9,7 @@ use crate::consensus::ConsensusMetrics;
 use crate::mempool::TransactionMetrics;
 use crate::monitoring;
 use crate::p2p;
+use crate::peering;
 use crate::retention;
 use crate::state::LedgerMetrics;
 
@@ -25,6 +26,7 @@ pub(crate) fn table() -> Result<String, prometheus::Error> {
     GatewayMetrics::new(&registry)?;
     ConnectionMetrics::new(&registry)?;
     p2p::register_metrics(&registry)?;
+    peering::register_metrics(&registry, None)?;
     retention::register_metrics(&registry)?;
     backup::register_metrics(&registry, &monitoring::StatusHandle::new(bizra_proto::v1::NodeStatus::default()))?;
     let table = registry.table();

@@ -30,7 +30,7 @@ use crate::monitoring::status::readiness;
 use crate::monitoring::{MonitoringEndpoint, StatusHandle, Traces};
 use crate::p2p::listener::bind;
 use crate::p2p::{Network, NetworkConfig, TlsMaterial};
-use crate::peering::{Peering, PeeringSetup, PeeringTasks, ShutdownService};
+use crate::peering::{self, Peering, PeeringSetup, PeeringTasks, ShutdownService};
 use crate::recovery::{PinnedRestarts, RecoveryError};
 use crate::relay::{RelaySetup, VolumeGuard, guard_volumes, relay, relay_endpoint};
 use crate::retention::{self, Pruner, Retention};
@@ -178,6 +178,7 @@ impl Node {
             })
         });
         let peering = peering.transpose()?;
+        peering::register_metrics(&registry, peering.as_ref()).map_err(|error| metrics_error(&error))?;
         let remote = peering.as_ref().map(Peering::remote_config);
         let mut network = Network::start_with(network_config, tls.clone(), remote, &registry, event_sender).await?;
         let active = network.follow(configuration_file.to_owned(), configuration.clone(), FOLLOW_INTERVAL);
@@ -286,8 +287,8 @@ impl Node {
             key: public_key,
             volume: volume.state(),
         };
-        let reader_of_peering = ledger.clone();
-        let relaying = RelaySetup { pool: pool.clone(), ledger, network: network_handle, connector, outgoing };
+        let relaying =
+            RelaySetup { pool: pool.clone(), ledger: ledger.clone(), network: network_handle, connector, outgoing };
         let gateway = Gateway::new(chain, genesis.hash, pool, reader, Arc::new(blocks), event_log, gateway_metrics);
         let gateway = gateway.with_history(history).with_traces(traces);
         if let Some(admin) = &admin {
@@ -295,7 +296,7 @@ impl Node {
             admin.open_maintenance(ShutdownService(peering.clone()));
         }
         let peering = peering.map(|peering| {
-            let tasks = peering.start(&network, reader_of_peering, active.clone(), stopping.clone());
+            let tasks = peering.start(&network, ledger, active.clone(), stopping.clone());
             (peering, tasks)
         });
         let ready = follow(status.clone(), |status| readiness(status).is_ok());

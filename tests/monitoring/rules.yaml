@@ -74,6 +74,30 @@ tests:
         eval_time: 16m
         exp_samples: [{labels: '{alertname="BizraChainNoMargin"}', value: 1}]
 
+  - name: an unreachable member fires one alert with its cause, but a restarting member does not
+    interval: 30s
+    input_series:
+      - {series: 'bizra_operator_leader', values: 1x100}
+      - {series: 'bizra_peering_validator_power{namespace="a",network="n",pod="n-v0",validator="b-v0",key="0b",state="Available"}', values: 1x100}
+      - {series: 'bizra_peering_validator_power{namespace="a",network="n",pod="n-v0",validator="c-v0",key="0c",state="NotReady"}', values: 1x10 stale}
+      - {series: 'bizra_peering_validator_power{namespace="a",network="n",pod="n-v0",validator="d-v0",key="0d",state="Unreachable",cause="connect_failed"}', values: 1x40 stale}
+      - {series: 'bizra_peering_validator_power{namespace="a",network="n",pod="n-v1",validator="d-v0",key="0d",state="Unreachable",cause="connect_failed"}', values: 1x40 stale}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 9m, exp_samples: []}
+      - expr: *firing
+        eval_time: 11m
+        exp_samples: [{labels: '{alertname="BizraMemberUnavailable"}', value: 1}]
+      - {expr: *firing, eval_time: 22m, exp_samples: []}
+    alert_rule_test:
+      - alertname: BizraMemberUnavailable
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a, network: "n", validator: d-v0, key: 0d, state: Unreachable, cause: connect_failed}
+            exp_annotations:
+              summary: Validator d-v0 is unavailable to network n
+              description: Its state is Unreachable, with the cause connect_failed. The quorum cannot count on its voting power of 1.
+              runbook_url: docs/runbooks/member-unavailable.md
+
   - name: one in five transactions takes longer than half a second
     interval: 30s
     input_series:

@@ -6,6 +6,10 @@ use bizra_proto::v1::{Availability, ExchangeResponse};
 
 use super::reservation::Answer;
 use crate::p2p::DialError;
+use crate::p2p::remote::Rejection;
+
+/// The cause in metrics if a node accepts the connection, but does not respond to a heartbeat.
+pub(super) const NO_RESPONSE: &str = "no_response";
 
 /// A heartbeat counts for this long.
 const HEARTBEAT_LIFETIME: Duration = Duration::from_secs(3);
@@ -16,19 +20,30 @@ const BEHIND_BLOCKS_MAX: u64 = 16;
 #[derive(Clone, Debug)]
 pub(super) struct Failure {
     pub(super) message: String,
+    /// The label in metrics.
+    pub(super) cause: &'static str,
     pub(super) concerns_authorization: bool,
 }
 
 impl Failure {
-    pub(super) fn new(message: String) -> Self {
-        Self { message, concerns_authorization: false }
+    pub(super) fn new(cause: &'static str, message: String) -> Self {
+        Self { message, cause, concerns_authorization: false }
     }
 }
 
 impl From<DialError> for Failure {
     fn from(error: DialError) -> Self {
         let concerns_authorization = matches!(error, DialError::Rejected(_, why) if why.concerns_authorization());
-        Self { message: error.to_string(), concerns_authorization }
+        let cause = match &error {
+            DialError::NoAddress => "no_address",
+            DialError::Rejected(_, why) => why.label(),
+            DialError::Connect(..) => "connect_failed",
+            DialError::Tls(..) => "tls_failed",
+            DialError::WrongProof => Rejection::WrongProof.label(),
+            DialError::OwnKey => Rejection::OwnKey.label(),
+            _ => NO_RESPONSE,
+        };
+        Self { message: error.to_string(), cause, concerns_authorization }
     }
 }
 

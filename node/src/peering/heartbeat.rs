@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use super::contact::{Failure, Report};
+use super::contact::{Failure, NO_RESPONSE, Report};
 use super::state::Seed;
 use super::{Key, Peering};
 use crate::p2p::listener::CallingPeer;
@@ -46,10 +46,11 @@ impl Session {
         let response = timeout(RESPONSE_TIMEOUT, self.client.exchange(ExchangeRequest { record, known_version })).await;
         let response = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("")));
         // The message of a status is the peer's own text, so only the code is reported.
-        let response = response.map_err(|status| Failure::new(format!("a heartbeat failed: {:?}", status.code())))?;
+        let response =
+            response.map_err(|status| Failure::new(NO_RESPONSE, format!("a heartbeat failed: {:?}", status.code())))?;
         let response = response.into_inner();
         let learned = peering.with(|state| state.learn_all(&response.records));
-        learned.map_err(|_| Failure::new("it sent an invalid address record".to_owned()))?;
+        learned.map_err(|_| Failure::new("invalid_record", "it sent an invalid address record".to_owned()))?;
         (self.known_version, self.generation) = (response.version, generation);
         Ok(Report::new(&response, sent_at, own_height))
     }

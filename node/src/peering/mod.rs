@@ -3,13 +3,14 @@
 //!
 //! The ledger's validator sets and the `[peering]` settings enter, and the list of remote peers leaves for `p2p`, which
 //! owns the connections. Each node signs a [`record`] of its addresses. Heartbeats spread the records, and the address
-//! book keeps those of admitted keys. The same heartbeats tell a node whether the chain can spare it.
+//! book keeps those of admitted keys. The same heartbeats show whether the chain can spare a node.
 
 mod book;
 mod contact;
 mod file;
 mod heartbeat;
 mod membership;
+mod metrics;
 pub mod record;
 mod reservation;
 mod shutdown;
@@ -34,6 +35,7 @@ use crate::p2p::remote::{Gate, Rejection, RemoteConfig, RemotePeer};
 use crate::state::LedgerReader;
 use crate::storage::StorageError;
 use membership::Membership;
+pub(crate) use metrics::register_metrics;
 use record::AddressRecord;
 pub use reservation::Shortfall;
 pub use shutdown::ShutdownService;

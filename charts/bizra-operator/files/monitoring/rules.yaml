@@ -213,6 +213,16 @@ groups:
           summary: "Node {{ $labels.pod }} is connected to too few peers"
           description: "The node is connected to {{ $value }} peers, which is fewer than two thirds of its configured peers."
           runbook_url: docs/runbooks/stuck-node.md
+      # The state and the cause are labels, so a change of either restarts the ten minutes.
+      - alert: BizraMemberUnavailable
+        expr: max by (namespace, network, validator, key, state, cause) (bizra_peering_validator_power{state!="Available"})
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Validator {{ $labels.validator }} is unavailable to network {{ $labels.network }}"
+          description: "Its state is {{ $labels.state }}{{ with $labels.cause }}, with the cause {{ . }}{{ end }}. The quorum cannot count on its voting power of {{ $value }}."
+          runbook_url: docs/runbooks/member-unavailable.md
       - alert: BizraUpgradeRequired
         expr: bizra_consensus_newer_protocol_power > 0
         for: 1h

@@ -10,7 +10,7 @@ use bizra_test_support::wait;
 use serde_json::Value;
 
 /// The expressions of a dashboard's panels.
-fn expressions(dashboard: &str) -> Vec<String> {
+pub(crate) fn expressions(dashboard: &str) -> Vec<String> {
     dashboard::read(dashboard, "default")
         .panels
         .into_iter()
@@ -54,7 +54,7 @@ fn each_alert_has_a_passing_test_and_a_runbook() {
 #[test]
 fn rules_and_dashboards_query_only_existing_metrics() {
     let reference = metrics(&fs::read_to_string("../../docs/reference/metrics.md").unwrap());
-    let asked = ["network", "node", "operator"].into_iter().flat_map(expressions);
+    let asked = ["network", "node", "members", "operator"].into_iter().flat_map(expressions);
     let asked = asked.chain(rules().into_iter().map(|rule| rule["expr"].as_str().unwrap().to_owned()));
     let unknown: Vec<String> = asked.flat_map(|text| metrics(&text)).filter(|name| !reference.contains(name)).collect();
     assert!(unknown.is_empty(), "docs/reference/metrics.md has no {unknown:?}");
