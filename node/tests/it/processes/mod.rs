@@ -19,5 +19,6 @@ mod released;
 mod retention;
 mod shell;
 mod signers;
+mod standalone;
 mod stops;
 mod wallet;
