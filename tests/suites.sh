@@ -81,6 +81,7 @@ suite_all() {
     done
     step e2e-pages tests/e2e/test.sh pages
     step e2e-restore make e2e-restore SECONDS=60
+    step e2e-regions make e2e-regions
     step e2e-alerts env QUIET=5 tests/e2e/test.sh alerts
     step e2e-ipv6 make e2e-ipv6
     step e2e-newest env BIZRA_CLUSTER_SOURCE=1 BIZRA_LOGS=1 tests/e2e/test.sh ordinary resilience::

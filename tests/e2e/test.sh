@@ -30,7 +30,7 @@ elif [[ ${BIZRA_CLUSTER_FAMILY:-} == ipv6 ]]; then
     # The other modules do not depend on the address family.
     modules=(on_kubernetes platforms gateway security)
 else
-    mapfile -t modules < <(sed -nE 's/^mod ([a-z_]+);$/\1/p' tests/e2e/tests/it/main.rs | grep -vxE 'alerts|backup|dashboards|install_page|readme')
+    mapfile -t modules < <(sed -nE 's/^mod ([a-z_]+);$/\1/p' tests/e2e/tests/it/main.rs | grep -vxE 'alerts|backup|dashboards|install_page|readme|regions')
 fi
 [[ $mode != modules ]] || { printf '%s\n' "${modules[@]}"; exit 0; }
 
@@ -99,8 +99,8 @@ elif [[ $mode != pages ]]; then
 fi
 # These uninstall the operator and remove the cluster, so they come last, and only on a cluster that was started for this run.
 if [[ $mode != alerts && $cluster == embedded && -z ${BIZRA_CLUSTER_FAMILY:-} && $ran_before == no && $# -eq 0 ]]; then
-    # The alert and backup tests are ignored. They are named here so that the summary lists them as skipped.
-    pages=(install_page:: readme:: alerts:: backup:: dashboards::)
+    # The alert, backup and region tests are ignored. They are named here so that the summary lists them as skipped.
+    pages=(install_page:: readme:: alerts:: backup:: dashboards:: regions::)
     [[ $mode == ordinary ]] || pages=(install_page:: readme:: --include-ignored)
     tests/with.sh -- tests/cargo-test.sh --test e2e -- --test-threads 1 --nocapture "${pages[@]}" || status=$?
 fi

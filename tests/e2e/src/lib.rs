@@ -15,6 +15,7 @@ pub mod owned;
 pub mod payments;
 pub mod process;
 pub mod reach;
+pub mod region;
 pub mod scenario;
 pub mod shell;
 pub mod testbed;

@@ -246,7 +246,7 @@ async fn poll(client: Client, validator: String, path: String, record: Arc<Mutex
 }
 
 /// Parses an integer metric from the Prometheus text format.
-fn metric(text: &str, name: &str) -> Option<u64> {
+pub fn metric(text: &str, name: &str) -> Option<u64> {
     let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?;
     let value: f64 = value.trim().parse().ok()?;
     // Heights and seconds are far below 2^53, and never negative.

@@ -55,7 +55,11 @@ impl Scenario {
     /// Creates a namespace with the restricted Pod Security level, after deleting any that an interrupted test left
     /// under the same name.
     pub async fn start(name: &str) -> Result<Self, ScenarioError> {
-        let client = Client::try_default().await?;
+        Self::start_with(Client::try_default().await?, name).await
+    }
+
+    /// Like [`Self::start`], in the cluster of this client.
+    pub async fn start_with(client: Client, name: &str) -> Result<Self, ScenarioError> {
         let scenario = Self { client, namespace: format!("e2e-{name}") };
         scenario.remove().await?;
         scenario.remove_failed().await?;

@@ -1,0 +1,70 @@
+//! The life of a consortium after its founding: node pools, a rebuilt member, and a fifth member that comes and goes.
+
+use std::time::{Duration, Instant};
+
+use bizra_operator::api::NetworkStatus;
+use serde_json::json;
+
+use super::{Outcome, check_limit, consortium::Consortium, isolation, member::Member};
+
+const REBUILD_MAX: Duration = Duration::from_mins(15);
+
+async fn start_pools(chain: &Consortium) -> Outcome {
+    for member in &chain.members {
+        member.scenario.apply_readers(json!({"networkRef": {"name": member.name}, "replicas": 1})).await?;
+    }
+    for member in &chain.members {
+        member.scenario.wait_node_ready("readers-0", 120).await?;
+    }
+    Ok(())
+}
+
+async fn rebuild_a_member(chain: &mut Consortium) -> Outcome {
+    let (from, started) = (chain.begin().await?, Instant::now());
+    let mut member = chain.replace_clusters(1).await?.remove(0);
+    member.run(&chain.page.rebuild);
+    chain.members.push(member);
+    chain.wait_all_voting().await?;
+    check_limit("from the loss of a cluster until its member votes again", started.elapsed(), REBUILD_MAX);
+    chain.check_progress(from, "loss of a cluster").await
+}
+
+fn vote(members: &mut [Member], owner: &str, power: u64) {
+    for member in members {
+        member.network["spec"]["members"] = json!([{"owner": owner, "powerMax": power}]);
+        member.apply();
+    }
+}
+
+async fn admit_and_expel_a_member(chain: &mut Consortium) -> Outcome {
+    let mut newcomer = Member::create("bank-e", chain.directory.path()).await?;
+    newcomer.receive("genesis.json", chain.members[0].name);
+    newcomer.network["spec"]["peering"]["seeds"] = json!(chain.members[0].peering().await?.addresses);
+    newcomer.run(&chain.page.join_later);
+    let is_rejected =
+        |status: &NetworkStatus| status.conditions.iter().any(|condition| condition.reason == "NotAuthorized");
+    let owner = newcomer.wait_status("is rejected", is_rejected).await?.peering.unwrap().owners.remove(0);
+
+    vote(&mut chain.members, &owner, 1);
+    let sponsor = &mut chain.members[0];
+    sponsor.select_node().await?;
+    sponsor.shell.run(&format!("OWNER={owner}"));
+    sponsor.run(&chain.page.fund);
+    sponsor.wait_power(5, 5).await?;
+    newcomer.wait_vote_above(sponsor.height().await?).await?;
+    newcomer.scenario.wait_ready(newcomer.name, 120).await?;
+
+    vote(&mut chain.members, &owner, 0);
+    chain.wait_all_voting().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "creates six clusters; make test-all runs it"]
+async fn members_found_a_chain_rebuild_a_destroyed_cluster_and_admit_and_expel_a_member() -> Outcome {
+    let mut chain = Consortium::found().await?;
+    isolation::check(&chain.members).await?;
+    rebuild_a_member(&mut chain).await?;
+    admit_and_expel_a_member(&mut chain).await?;
+    start_pools(&chain).await?;
+    chain.finish().await
+}
