@@ -123,9 +123,9 @@ e2e-alerts: ## Test the alerts with a real Prometheus and Alertmanager: none for
 e2e-restore: ## Load a chain for SECONDS=300, destroy its cluster and restore it from its backup, twice
 	@BIZRA_LOAD_SECONDS=$(or $(SECONDS),300) tests/e2e/test.sh restore
 
-.PHONY: e2e-consortium
-e2e-consortium: ## Found a chain with four members, update them all at once ROUNDS=10 times, rebuild one and admit another
-	@BIZRA_ROUNDS=$(or $(ROUNDS),10) tests/e2e/test.sh all consortium::
+.PHONY: e2e-regions
+e2e-regions: ## Run one chain on four clusters: ROUNDS=10 simultaneous updates, a partition of PARTITION=300 seconds, and a lost cluster
+	@BIZRA_ROUNDS=$(or $(ROUNDS),10) BIZRA_PARTITION_SECONDS=$(or $(PARTITION),300) tests/e2e/regions.sh
 
 .PHONY: e2e-logs
 e2e-logs: ## Run the scenarios of make test and check that a real OpenSearch accepts every log line
