@@ -1,11 +1,15 @@
-//! The custom resource types, one kind per file. This module contains no reconciliation logic.
+//! The custom resource types, one kind or large section per file. This module contains no reconciliation logic.
 
+mod access;
 mod backup;
 mod bizra_node;
+mod certificates;
 mod gateway;
+mod genesis;
 mod label_rules;
 mod modes;
 mod network;
+mod network_status;
 mod node_pool;
 mod node_template;
 mod peering;
@@ -15,18 +19,22 @@ mod schema;
 mod validator;
 mod workload;
 
+pub use access::{
+    IpFamilyPolicy, NetworkPolicyMode, NetworkPolicySpec, ServiceBackends, ServiceSpec, ServiceType, TrafficPolicy,
+};
 pub use backup::{BackupSpec, BackupStatus, OwnerSeedBackup, RestorePoint, RestoreSpec};
 pub use bizra_node::{
     BizraNode, BizraNodeSpec, BizraNodeStatus, NetworkReference, Repair, RepairAction, RepairCause, USED_IMAGES_MAX,
     UsedImage, VolumeStatus,
 };
+pub use certificates::CertificatesSpec;
 pub use gateway::{AuthenticationSpec, GatewaySpec, GatewayTlsSpec, RateLimitSpec, RedisTlsSpec};
+pub use genesis::{GenesisAccountSpec, GenesisSpec, LedgerParametersSpec};
 pub use modes::{Activity, Reconciliation, Signing};
-pub use network::{
-    Admission, CanarySpec, CertificatesSpec, DeletionPolicy, Endpoints, FailedRevision, GenesisAccountSpec,
-    GenesisSpec, IpFamilyPolicy, Jailing, LedgerParametersSpec, Network, NetworkPolicyMode, NetworkPolicySpec,
-    NetworkSpec, NetworkStatus, Offender, Permit, PermitPurpose, ProvenSet, QuorumStatus, ServiceBackends, ServiceSpec,
-    ServiceType, TrafficPolicy, ValidatorCounts,
+pub use network::{Admission, CanarySpec, DeletionPolicy, Network, NetworkSpec};
+pub use network_status::{
+    Endpoints, FailedRevision, Jailing, NetworkStatus, Offender, Permit, PermitPurpose, ProvenSet, QuorumStatus,
+    ValidatorCounts,
 };
 pub use node_pool::{NodePool, NodePoolSpec, NodePoolStatus};
 pub use node_template::{
