@@ -1,10 +1,11 @@
 //! Reads a node's key report from its pod status. The kubelet writes that status, so the report does not depend on the
 //! pod network.
 
-use bizra_proto::ceremony::{KeyReport, verify_possession};
+use bizra_proto::ceremony::{KeyReport, decode_hex, verify_possession};
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::{
+    api::BizraNode,
     memo::Memo,
     resources::{labels, pod},
 };
@@ -21,6 +22,14 @@ pub enum KeyReading {
     Reported(Box<KeyReport>),
     /// An invalid report.
     Invalid(String),
+}
+
+/// The node's consensus key, from its pod's report or else from its status.
+pub fn consensus_key(node: &BizraNode, pod: Option<&Pod>, volume_id: &str, chain_id: &str) -> Option<[u8; 32]> {
+    match pod.map(|pod| read(pod, volume_id, chain_id)) {
+        Some(KeyReading::Reported(report)) => decode_hex(&report.public_key),
+        _ => decode_hex(node.status.as_ref()?.public_key.as_ref()?),
+    }
 }
 
 /// Reads the report of a pod that uses the PVC `volume_id`. A terminating pod has no report.

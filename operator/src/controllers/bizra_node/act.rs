@@ -104,7 +104,8 @@ async fn is_permit_confirmed(context: &Context, node: &BizraNode, permit: &Permi
     }
     let has_peering =
         statuses.get(&permit.node).and_then(ReportedStatus::status).is_some_and(|own| own.peering.is_some());
-    let is_loss_accepted = network.spec.allow_quorum_loss_for.as_ref() == Some(&permit.revision);
+    let is_loss_accepted =
+        QuorumLoss::of(network.spec.allow_quorum_loss_for.as_deref(), &permit.revision) == QuorumLoss::Accepted;
     Ok(checked.is_ok() && (!has_peering || is_loss_accepted || reserve_shutdown(context, &namespace, permit).await))
 }
 

@@ -15,7 +15,7 @@ use crate::{
         validator::{self, replacement},
     },
     domain::{
-        key_report::{self, KeyReading},
+        key_report,
         ownership::{Ownership, ownership},
     },
     resources::{config_map, genesis, names, peering},
@@ -73,11 +73,8 @@ pub(super) async fn observe(
 fn subject(node: &BizraNode, observed: &Observed) -> Option<(Digest, [u8; 32])> {
     let file = observed.genesis.as_ref()?.data.as_ref()?.get(genesis::FILE)?;
     let (volume_id, chain_id) = (observed.claim.as_ref()?.uid()?, &observed.network.as_ref()?.spec.chain_id);
-    let key = match observed.pod.as_ref().map(|pod| key_report::read(pod, &volume_id, chain_id)) {
-        Some(KeyReading::Reported(report)) => decode_hex(&report.public_key),
-        _ => decode_hex(node.status.as_ref()?.public_key.as_ref()?),
-    };
-    Some((Digest(decode_hex(&genesis::hash(file))?), key?))
+    let key = key_report::consensus_key(node, observed.pod.as_ref(), &volume_id, chain_id)?;
+    Some((Digest(decode_hex(&genesis::hash(file))?), key))
 }
 
 /// The address that the node advertises. While its pod is recreated, it keeps the previous one.

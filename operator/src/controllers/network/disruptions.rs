@@ -9,7 +9,6 @@
 
 use std::collections::BTreeSet;
 
-use bizra_proto::ceremony::decode_hex;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt as _;
 
@@ -20,10 +19,7 @@ use super::{
 use crate::{
     api::{BizraNode, Network},
     controllers::validator::volumes::Role,
-    domain::{
-        key_report::{self, KeyReading},
-        quorum,
-    },
+    domain::{key_report, quorum},
     planted::{self, Bug},
     resources::{
         budget::{min_available_beside, min_available_validators},
@@ -91,12 +87,8 @@ fn recorded_replacements<'a>(observed: &'a Observed, own: &'a [String]) -> impl 
     })
 }
 
-/// The node's consensus key, from its pod's key report or else from its status.
 fn key_of(network: &Network, observed: &Observed, node: &BizraNode) -> Option<[u8; 32]> {
     let name = node.name_any();
     let volume_id = named(&observed.claims, &names::claim(&name))?.uid()?;
-    match named(&observed.pods, &name).map(|pod| key_report::read(pod, &volume_id, &network.spec.chain_id)) {
-        Some(KeyReading::Reported(report)) => decode_hex(&report.public_key),
-        _ => decode_hex(node.status.as_ref()?.public_key.as_ref()?),
-    }
+    key_report::consensus_key(node, named(&observed.pods, &name), &volume_id, &network.spec.chain_id)
 }

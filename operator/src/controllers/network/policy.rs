@@ -10,7 +10,10 @@ use super::observe::Observed;
 use crate::{
     api::{Network, Validator, condition::POLICY_APPLIED},
     controllers::validator::ballots,
-    domain::conditions::{ConditionStatus, Reason, find},
+    domain::{
+        conditions::{ConditionStatus, Reason, find},
+        remote::reporters,
+    },
     ledger::{agreed, majority_weights, read_policy},
 };
 
@@ -37,7 +40,8 @@ pub(super) fn in_force(observed: &Observed) -> Option<InForce> {
         let policy = read_policy(status.policy.as_ref())?;
         Some((status.power, InForce { policy, protocol_version: status.protocol_version, total_power }))
     };
-    let own = polled().filter(|status| status.peering.is_some() && status.sync_state() == SyncState::InSync);
+    let reporters = reporters(&observed.nodes.iter().collect::<Vec<_>>(), &observed.statuses);
+    let own = reporters.into_iter().map(|(_, status)| status).filter(|status| status.sync_state() == SyncState::InSync);
     let own: Vec<InForce> = own.filter_map(report).map(|(_, in_force)| in_force).collect();
     if !own.is_empty() {
         let (weight, total) = majority_weights(own.len());

@@ -61,6 +61,23 @@ fn one_validator_cannot_hide_admission_by_stake() {
 }
 
 #[test]
+fn pool_nodes_cannot_outvote_the_only_validator_of_a_member() {
+    let (approval, stake) = (Some(network("demo-1").spec.policy()), Some(Policy::default()));
+    let mut observed = network_observed();
+    observed.nodes.clear();
+    for (name, policy, power) in [("demo-v0", stake, 1), ("readers-0", approval, 0), ("readers-1", approval, 0)] {
+        let labels = if power == 0 { json!({crate::resources::labels::POOL: "readers"}) } else { json!({}) };
+        let node = json!({"metadata": {"name": name, "labels": labels}, "spec": {"networkRef": {"name": "demo"}}});
+        observed.nodes.push(serde_json::from_value(node).unwrap());
+        let (policy, peering) = (policy.map(Into::into), Some(bizra_proto::v1::PeeringStatus::default()));
+        let sync_state = SyncState::InSync.into();
+        let polled = NodeStatus { power, total_power: 4, policy, peering, sync_state, ..NodeStatus::default() };
+        observed.statuses.insert(name.to_owned(), ReportedStatus::Status(Box::new(polled)));
+    }
+    assert_eq!(in_force(&observed).map(|in_force| in_force.policy), stake);
+}
+
+#[test]
 fn silent_nodes_leave_the_condition_unchanged_until_the_spec_changes() {
     let mut network = network("demo-1");
     let differs = json!({
