@@ -32,7 +32,7 @@ fn wait_backed_up(devnet: &Devnet, metric: &str, height: u64) -> u64 {
 }
 
 fn load(devnet: &Devnet, rate: &str) -> Process {
-    Process::quiet(&mut devnet.load(4, &["--duration", "900", "--rate", rate, "--accounts", "50"]))
+    Process::quiet(&mut devnet.load(4, &["--duration", "7200", "--rate", rate, "--accounts", "50"]))
 }
 
 /// Pays from the devnet's account, and returns the receipt.
@@ -129,6 +129,9 @@ fn a_chain_that_loses_every_volume_twice_is_restored_from_its_backup() {
         let paid = receipts[round - 1]["height"].as_u64().unwrap();
         wait_backed_up(&devnet, "height", paid);
         if round == 3 {
+            // `verify` needs enough blocks after the snapshot that the node was restored from.
+            let oldest = devnet.count(WRITER, "bizra_oldest_height").unwrap();
+            wait_backed_up(&devnet, "height", bizra_node::state::rebuildable(oldest + 1));
             backup.stop();
             (0..4).for_each(|node| devnet.stop(node));
             break;
@@ -260,13 +263,18 @@ fn the_backup_has_no_gap_after_wrong_credentials_and_outages_of_the_bucket_and_o
     s3.write_settings("writer", "writer");
     let before = wait_backed_up(&devnet, "height", 1);
 
+    let wait_out = |before: u64| {
+        let (began, height) = (std::time::Instant::now(), devnet.wait_height(0, before + blocks));
+        println!("the outage lasted {:?}; {} transactions so far", began.elapsed(), devnet.wait_executed(0, 1));
+        height
+    };
     s3.kill();
-    let height = devnet.wait_height(0, before + blocks);
+    let height = wait_out(before);
     s3.resume();
     let (resumed, before) = (std::time::Instant::now(), wait_backed_up(&devnet, "height", height));
     println!("caught up {:?} after the bucket returned", resumed.elapsed());
     drop(backup);
-    let height = devnet.wait_height(0, before + blocks);
+    let height = wait_out(before);
     let (resumed, _backup) = (std::time::Instant::now(), start_writer(&devnet));
     wait_backed_up(&devnet, "height", height);
     println!("caught up {:?} after the node returned", resumed.elapsed());

@@ -1,13 +1,34 @@
 //! Full nodes do not order transactions, so they relay them to validators. One validator is killed during the test.
 
-use std::process::Stdio;
+use bizra_client::{Address, Client, Payment, Signer, Wallet, WalletOptions};
+use bizra_test_support::{Progress, wait_for_count};
+use bizra_transaction::{AnyAction, ChainId, Terms};
+use bytes::Bytes;
+use ed25519_zebra::SigningKey;
+use futures::future::try_join_all;
 
 use crate::common::devnet::Devnet;
 use crate::common::process::{json, run};
 use crate::common::waiting::wait;
 
-#[test]
-fn transactions_sent_to_full_nodes_are_finalized_while_a_validator_is_killed() {
+/// Enough senders that some almost certainly use the validator that is killed.
+const SENDERS: u8 = 50;
+const ROUNDS: u64 = 20;
+const TRANSFERS_PER_ROUND: u64 = 4;
+
+/// Submits transactions until each is admitted. A full node rejects one that no validator admits in time, which happens
+/// on a busy machine. An admitted transaction is never sent again, so only the relay can recover it.
+async fn admit(client: &Client, mut transactions: Vec<Bytes>) {
+    let mut progress = Progress::new("the admission of transfers");
+    while !transactions.is_empty() {
+        progress.observe(transactions.len());
+        let mut admissions = client.submit(transactions.clone()).await.unwrap().into_iter();
+        transactions.retain(|_| !admissions.next().unwrap().rejection.is_empty());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_sent_to_full_nodes_are_finalized_while_a_validator_is_killed() {
     let mut devnet = Devnet::with_full_nodes(4, 2);
     (0..6).for_each(|node| devnet.run(node));
     let key = devnet.path("account.key");
@@ -31,13 +52,34 @@ fn transactions_sent_to_full_nodes_are_finalized_while_a_validator_is_killed() {
     let balance = || json(&["account", &recipient, "--node", &devnet.url(0)])["balance"].clone();
     wait("eleven payments at a validator", || (balance() == "11").then_some(()));
 
-    let arguments = ["--count", "4000", "--rate", "400", "--accounts", "50", "--require-all"];
-    let mut load = devnet.load_at(4..6, &arguments);
-    let load = load.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let executed = devnet.wait_executed(3, 800);
-    devnet.kill(3);
-    devnet.wait_executed(0, (executed + 800).min(4_000));
-    devnet.run(3);
-    let output = load.wait_with_output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let clients = [Client::connect(&devnet.url(4)).await.unwrap(), Client::connect(&devnet.url(5)).await.unwrap()];
+    let senders: Vec<Signer> = (1..=SENDERS).map(|seed| SigningKey::from([seed; 32]).into()).collect();
+    let funder = Wallet::open(clients[0].clone(), Signer::from_key_file(&key).unwrap(), WalletOptions::default());
+    let funder = funder.await.unwrap();
+    let deposits =
+        senders.iter().map(|sender| funder.pay(Payment::new(sender.address(), ROUNDS * TRANSFERS_PER_ROUND)));
+    let height = try_join_all(deposits).await.unwrap().iter().map(|receipt| receipt.height).max().unwrap();
+    (0..6).for_each(|node| _ = devnet.wait_height(node, height));
+    let (chain, expiry_height) = (ChainId::new("devnet").unwrap(), height + 20_000);
+    let transfer = AnyAction::Transfer { recipient: Address([7; 32]), amount: 1, memo: &[] };
+    for round in 0..ROUNDS {
+        for (client, senders) in clients.iter().zip(senders.chunks(senders.len() / 2)) {
+            let mut transactions = Vec::new();
+            for sender in senders {
+                for nonce in round * TRANSFERS_PER_ROUND..(round + 1) * TRANSFERS_PER_ROUND {
+                    let terms = Terms { chain, nonce, fee: 0, expiry_height };
+                    transactions.push(sender.sign(&terms, &transfer).await.unwrap());
+                }
+            }
+            admit(client, transactions).await;
+        }
+        match round {
+            5 => devnet.kill(3),
+            15 => devnet.run(3),
+            _ => {}
+        }
+    }
+    let paid = 11 + u64::from(SENDERS) * ROUNDS * TRANSFERS_PER_ROUND;
+    let received = || devnet.json(0, &format!("/v1/accounts/{recipient}"))?["balance"].as_str()?.parse().ok();
+    assert_eq!(wait_for_count("the recipient's balance", paid, received), paid);
 }
