@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use bizra_proto::ceremony::{KeyReport, decode_hex};
+use bizra_proto::ceremony::{KeyReport, verify_possession};
 use bizra_simplex::types::Signature;
 use bizra_transaction::NodeAuthorization;
 use clap::{ArgGroup, Args};
@@ -48,10 +48,14 @@ pub struct AuthorizeArgs {
 
 impl AuthorizeArgs {
     pub(super) fn run(self) -> Result<(), CliError> {
-        let chain = LoadedGenesis::load(&self.genesis).map_err(CliError::failed)?.hash;
+        let LoadedGenesis { hash: chain, genesis, .. } =
+            LoadedGenesis::load(&self.genesis).map_err(CliError::failed)?;
         let report: KeyReport = files::read_json(&self.report, "a key report of `init-key`")?;
-        let key = decode_hex(&report.public_key)
-            .ok_or_else(|| CliError::Failed(format!("{} has no valid public key", self.report.display())))?;
+        let key =
+            verify_possession(&report.public_key, &report.proof_of_possession, &genesis.chain_id).map_err(|_| {
+                let (file, id) = (self.report.display(), &genesis.chain_id);
+                CliError::Failed(format!("{file} proves no key for chain {id}; run `init-key` with --chain-id {id}"))
+            })?;
         let now = now_milliseconds() / 1_000;
         let until = self.until.map(|until| u64::try_from(until.as_second()).unwrap_or(0));
         let expiry_seconds = until.unwrap_or(now + NodeAuthorization::LIFETIME_SECONDS);

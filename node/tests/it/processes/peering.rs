@@ -127,7 +127,13 @@ fn an_authorized_node_joins_becomes_a_validator_and_is_disconnected_when_it_is_e
         run(&[&["init-key", "--chain-id", "devnet", "--node-name", "f0"], &volume[..]].concat()).unwrap(),
     )
     .unwrap();
-    let authorization = run(&["validator", "authorize-node", &report, "--genesis", &genesis, "--key", &key]).unwrap();
+    let authorize = |report: &str| run(&["validator", "authorize-node", report, "--genesis", &genesis, "--key", &key]);
+    let (elsewhere, foreign) = (devnet.path("elsewhere"), devnet.path("foreign.json"));
+    fs::create_dir(&elsewhere).unwrap();
+    let init = ["init-key", "--chain-id", "other", "--node-name", "f0", "--data-dir", &elsewhere, "--volume-id", "v"];
+    fs::write(&foreign, run(&init).unwrap()).unwrap();
+    assert!(authorize(&foreign).unwrap_err().contains("--chain-id devnet"));
+    let authorization = authorize(&report).unwrap();
     edit_peering(&devnet, FIFTH, |peering| peering.authorization = Some(authorization));
     let submit = |node: usize, key: &str, arguments: &[&str]| {
         let (node, timeout) = (devnet.url(node), HANG_TIMEOUT.as_secs().to_string());
