@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::thread::JoinHandle;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bizra_monitoring::Registry;
 use bizra_proto::v1::{BackupFault, BackupStatus, SyncState};
@@ -13,6 +13,7 @@ use super::BackupError;
 use super::bucket::{Bucket, BucketSettings};
 use super::source::BackupSource;
 use super::writer::{Limits, Pace, Writer};
+use crate::clock::now_milliseconds;
 use crate::history::History;
 use crate::monitoring::StatusHandle;
 use crate::p2p::Throttle;
@@ -49,7 +50,6 @@ pub struct BackupSetup {
 
 /// Registers gauges that are computed from the status when they are scraped, and returns the counter of failures.
 pub fn register_metrics(registry: &Registry, status: &StatusHandle) -> Result<IntCounter, prometheus::Error> {
-    let now_milliseconds = || SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64);
     let started = now_milliseconds();
     let gauge = |name, help, read: Box<dyn Fn(BackupStatus) -> f64 + Send + Sync>| {
         let status = status.clone();
