@@ -270,9 +270,10 @@ fn the_backup_has_no_gap_after_wrong_credentials_and_outages_of_the_bucket_and_o
     };
     s3.kill();
     let height = wait_out(before);
+    let resumed = std::time::Instant::now();
     s3.resume();
-    let (resumed, before) = (std::time::Instant::now(), wait_backed_up(&devnet, "height", height));
-    println!("caught up {:?} after the bucket returned", resumed.elapsed());
+    let before = wait_backed_up(&devnet, "height", height);
+    println!("caught up {:?} after the bucket's server was started", resumed.elapsed());
     drop(backup);
     let height = wait_out(before);
     let (resumed, _backup) = (std::time::Instant::now(), start_writer(&devnet));

@@ -56,8 +56,7 @@ async fn transactions_sent_to_full_nodes_are_finalized_while_a_validator_is_kill
     let senders: Vec<Signer> = (1..=SENDERS).map(|seed| SigningKey::from([seed; 32]).into()).collect();
     let funder = Wallet::open(clients[0].clone(), Signer::from_key_file(&key).unwrap(), WalletOptions::default());
     let funder = funder.await.unwrap();
-    let deposits =
-        senders.iter().map(|sender| funder.pay(Payment::new(sender.address(), ROUNDS * TRANSFERS_PER_ROUND)));
+    let deposits = senders.iter().map(|sender| funder.pay(Payment::new(sender.address(), 1_000)));
     let height = try_join_all(deposits).await.unwrap().iter().map(|receipt| receipt.height).max().unwrap();
     (0..6).for_each(|node| _ = devnet.wait_height(node, height));
     let (chain, expiry_height) = (ChainId::new("devnet").unwrap(), height + 20_000);
