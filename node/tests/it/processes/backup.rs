@@ -241,6 +241,11 @@ fn two_writers_that_are_killed_200_times_leave_no_gap() {
 #[ignore = "needs SeaweedFS; make test-all runs it"]
 fn the_backup_has_no_gap_after_wrong_credentials_and_outages_of_the_bucket_and_of_its_node() {
     let blocks = std::env::var("BIZRA_OUTAGE_BLOCKS").map_or(600, |blocks| blocks.parse().unwrap());
+    let space = bizra_node::storage::Space::of(&std::env::temp_dir()).unwrap();
+    assert!(
+        space.free_bytes > space.total_bytes / 5,
+        "nodes keep blocks for a backup only while a fifth of their volume is free; set TMPDIR to an emptier file system"
+    );
     let mut devnet = Devnet::with_full_nodes_and(4, 1, &["--accounts", "50", "--epoch-blocks", "32"]);
     for (node, name) in NODES.into_iter().enumerate() {
         let mut configuration = devnet.configuration(node);
