@@ -299,6 +299,13 @@ bench-peer: build-dist ## Compare BIZRA with stock and tuned CometBFT (20 minute
 	@scripts/step.sh build-peer bench/cometbft/build.sh
 	@$(DIST)/bizra-bench --node $(DIST)/bizra-node peer --programs "$$(bench/cometbft/build.sh)" $(if $(QUICK),--quick)
 
+.PHONY: bench-regions
+bench-regions: build-dist ## Compare latency and traffic with CometBFT at RATE=1000 and DELAYS=0,10,20,25,45 ms one way (RUNS=3, ten minutes); JSON in target/bench/
+	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
+	@scripts/step.sh build-peer bench/cometbft/build.sh
+	@$(DIST)/bizra-bench --node $(DIST)/bizra-node --rate $(or $(RATE),1000) --duration 10 --accounts 1000 --runs $(or $(RUNS),3) \
+		regions --programs "$$(bench/cometbft/build.sh)" $(if $(DELAYS),--delays $(DELAYS))
+
 .PHONY: bench-operator
 bench-operator: build-dist ## Compare the operator with a minimal Go operator at 1,000 and 5,000 nodes (half an hour, or 4 minutes with QUICK=1); JSON in target/bench/
 	@scripts/step.sh build-bench-operator $(BUILD_DIST) --bin bizra-bench-operator

@@ -52,6 +52,21 @@ impl Drop for KillOnDrop {
     }
 }
 
+/// Extends the command of the node's binary so that it offers `rate` transactions per second for `seconds`.
+pub(crate) fn load_command(
+    mut node: Command,
+    targets: impl IntoIterator<Item = String>,
+    accounts: u32,
+    (rate, seconds): (u32, u32),
+) -> Command {
+    node.args(["load", "--output", "json", "--rate", &rate.to_string()]);
+    node.args(["--duration", &seconds.to_string(), "--accounts", &accounts.to_string()]);
+    // Sign in advance, because real clients do not sign on the validators' CPUs.
+    node.args(["--sign-ahead", &seconds.min(SIGNED_AHEAD_MAX).to_string()]);
+    node.args(targets.into_iter().map(|target| format!("--target={target}")));
+    node
+}
+
 impl Run {
     /// Offers `rate` transactions per second for `seconds`.
     pub(crate) fn measure(
@@ -61,14 +76,8 @@ impl Run {
         rate: u32,
         seconds: u32,
     ) -> Result<Self, BenchError> {
-        let mut command = Command::new(node);
-        command.args(["load", "--output", "json", "--drain", "15", "--rate", &rate.to_string()]);
-        command.args(["--duration", &seconds.to_string(), "--accounts", &accounts.to_string()]);
-        // Sign in advance, because real clients do not sign on the validators' CPUs.
-        command.args(["--sign-ahead", &seconds.min(SIGNED_AHEAD_MAX).to_string()]);
-        for target in network.targets() {
-            command.args(["--target", &target]);
-        }
+        let mut command = load_command(Command::new(node), network.targets(), accounts, (rate, seconds));
+        command.args(["--drain", "15"]);
         Self::of(command, rate, || network.watch())
     }
 

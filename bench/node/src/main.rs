@@ -10,7 +10,9 @@ mod against;
 mod backup;
 mod devnet;
 mod load;
+mod nodes;
 mod peer;
+mod regions;
 mod report;
 mod usage;
 
@@ -105,6 +107,7 @@ struct Arguments {
 #[derive(Subcommand, Clone, Debug)]
 enum Action {
     Peer(peer::PeerArguments),
+    Regions(regions::RegionsArguments),
     /// Compare with another build of the node, running both at the same time.
     Against {
         /// The other `bizra-node` binary.
@@ -130,6 +133,7 @@ fn main() -> ExitCode {
         None => each_mode(&|mode| bench(&arguments, mode)),
         Some(Action::Against { other }) => each_mode(&|mode| against::compare(&arguments, mode, other)),
         Some(Action::Peer(peer)) => peer::compare(&arguments, peer),
+        Some(Action::Regions(regions)) => regions::compare(&arguments, regions),
         Some(Action::Backup) => backup::cost::compare(&arguments).map(|()| true),
         Some(Action::Restore { accounts }) => backup::restore::measure(&arguments, *accounts),
     };

@@ -24,7 +24,6 @@ import (
 
 const (
 	validators = 4
-	portP2P    = 26656
 	portRPC    = 26657
 	// The timeout for the validators to start.
 	startMax = 30 * time.Second
@@ -33,6 +32,9 @@ const (
 	// The network counts as ready at this height.
 	heightMin = 2
 )
+
+// The validators always connect to port 26656 of each other's addresses.
+var portP2P = flag.Int("p2p-port", 26656, "port that listens for peers; with another value, the caller must relay port 26656 to it")
 
 func main() {
 	// A validator is killed when the thread that started it exits, so that thread must exit last.
@@ -125,7 +127,7 @@ func run() error {
 // free fails if an address is in use.
 func free(hosts []string) error {
 	for _, host := range hosts {
-		for _, port := range []int{portP2P, portRPC} {
+		for _, port := range []int{*portP2P, portRPC} {
 			listener, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(port)))
 			if err != nil {
 				return fmt.Errorf("another network may be running; stop it or use another --address: %w", err)
@@ -143,7 +145,7 @@ func start(program, home, host, application string, collect int) (*exec.Cmd, err
 	}
 	defer log.Close()
 	node := exec.Command(program, "start", "--home", home, "--proxy_app", application,
-		"--p2p.laddr", fmt.Sprintf("tcp://%s:%d", host, portP2P), "--rpc.laddr", fmt.Sprintf("tcp://%s:%d", host, portRPC))
+		"--p2p.laddr", fmt.Sprintf("tcp://%s:%d", host, *portP2P), "--rpc.laddr", fmt.Sprintf("tcp://%s:%d", host, portRPC))
 	node.Env = append(os.Environ(), fmt.Sprint("GOGC=", collect))
 	node.Stdout, node.Stderr = log, log
 	node.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}

@@ -16,7 +16,8 @@ use bizra_transaction::{Address, AnyAction, ChainId, OPAQUE_CHAIN, Terms, Unsign
 use bytes::Bytes;
 use serde_json::{Value, json};
 
-use super::{Network, output_of};
+use super::{backup_url, start, wait_for_backup};
+use crate::nodes::{Nodes, output_of};
 use crate::{Arguments, BenchError, write};
 
 const TRANSFERS_PER_ACCOUNT: u64 = 8;
@@ -40,13 +41,13 @@ pub(crate) fn measure(arguments: &Arguments, accounts: u64) -> Result<bool, Benc
 }
 
 fn restore(node: &Path, bucket: &S3, accounts: u64) -> Result<Value, BenchError> {
-    let network = Network::start(node, &["--validators", "1", "--opaque"], &["v0"], Some(bucket))?;
+    let network = start(|| Command::new(node), &["--validators", "1", "--opaque"], &["v0"], Some(bucket))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| BenchError::Io("a runtime".to_owned(), error))?;
     let genesis_hash =
         runtime.block_on(produce(&network, accounts)).map_err(|error| BenchError::Load(error.to_string()))?;
-    network.wait_for_head("bizra_backup_height");
-    let url = network.backup_url();
+    wait_for_backup(&network, 0);
+    let url = backup_url(&network);
     drop(network);
     let mut result = json!({"accounts": accounts, "transactions": accounts * TRANSFERS_PER_ACCOUNT});
     for from in ["genesis", "snapshot"] {
@@ -70,8 +71,8 @@ fn random_bytes<const N: usize>(random: &mut Random) -> [u8; N] {
 }
 
 /// Funds the accounts, then makes each pay random others. Returns the genesis hash.
-async fn produce(network: &Network, accounts: u64) -> Result<String, Box<dyn std::error::Error>> {
-    let funder = bizra_client::Signer::from_key_file(network.folder.path().join("account.key"))?.address();
+async fn produce(network: &Nodes, accounts: u64) -> Result<String, Box<dyn std::error::Error>> {
+    let funder = bizra_client::Signer::from_key_file(network.folder().join("account.key"))?.address();
     let (client, chain) = (Client::connect(&network.url(0)).await?, ChainId::new(OPAQUE_CHAIN).ok_or("no chain ID")?);
     let (mut random, mut reported) = (Random::new(u64::MAX), Instant::now());
     for round in 0..TRANSFERS_PER_ACCOUNT {

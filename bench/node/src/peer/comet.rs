@@ -1,6 +1,7 @@
 //! Runs CometBFT validators and load generators with the binaries of `bench/cometbft`.
 
 use std::io::{BufRead as _, BufReader, Read as _};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -13,11 +14,18 @@ use crate::load::{KillOnDrop, Run};
 use crate::usage::{Watch, children};
 
 /// Transaction size, the same as BIZRA's.
-pub(super) const TRANSACTION_BYTES: u32 = 256;
+pub(crate) const TRANSACTION_BYTES: u32 = 256;
 
 /// Listen addresses of the validators.
-const HOSTS: [&str; VALIDATORS] = ["127.0.91.1", "127.0.91.2", "127.0.91.3", "127.0.91.4"];
+const HOSTS: [Ipv4Addr; VALIDATORS] = [
+    Ipv4Addr::new(127, 0, 91, 1),
+    Ipv4Addr::new(127, 0, 91, 2),
+    Ipv4Addr::new(127, 0, 91, 3),
+    Ipv4Addr::new(127, 0, 91, 4),
+];
 const PORT: u16 = 26_657;
+/// The port to which the validators connect, and the one on which they listen if a relay has the first.
+const PEER_PORTS: (u16, u16) = (26_656, 26_666);
 
 /// How long `peer-network` may take to stop its validators; it kills them after five seconds.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,18 +35,20 @@ const DRAIN: Duration = Duration::from_secs(5);
 
 /// The validators' configuration, one of the files in `bench/cometbft/config`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Settings {
+pub(crate) enum Settings {
     /// CometBFT's defaults.
     Stock,
     /// Tuned for maximum throughput on one machine.
     Tuned,
     /// Like `Tuned`, with less transaction gossip.
     TunedSparse,
+    /// Like `Tuned`, for a caller that relays the [`relayed_addresses`].
+    TunedBehindRelays,
 }
 
 /// The application that the validators run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Application {
+pub(crate) enum Application {
     /// CometBFT's in-memory key-value store, which verifies no signatures.
     Kvstore,
     /// Verifies each signature when the transaction enters a node, and caches the result.
@@ -48,14 +58,23 @@ pub(super) enum Application {
 }
 
 /// Directories of the binaries and the configuration files.
-#[derive(Clone, Debug)]
-pub(super) struct Programs {
-    pub(super) programs: PathBuf,
-    pub(super) config: PathBuf,
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct Programs {
+    /// Directory with the binaries built by `bench/cometbft/build.sh`.
+    #[arg(long, value_name = "DIR")]
+    programs: PathBuf,
+    /// Directory with CometBFT's configuration files.
+    #[arg(long, value_name = "DIR", default_value = "bench/cometbft/config")]
+    config: PathBuf,
+}
+
+/// For each validator, the address to which the others connect, and the address on which it listens behind a relay.
+pub(crate) fn relayed_addresses() -> [(SocketAddr, SocketAddr); VALIDATORS] {
+    HOSTS.map(|host| ((host, PEER_PORTS.0).into(), (host, PEER_PORTS.1).into()))
 }
 
 /// Running validators; stopped when dropped.
-pub(super) struct Network<'a> {
+pub(crate) struct Network<'a> {
     programs: &'a Programs,
     child: Child,
 }
@@ -65,14 +84,14 @@ impl Settings {
     const fn gogc(self) -> &'static str {
         match self {
             Self::Stock => "100",
-            Self::Tuned | Self::TunedSparse => "400",
+            Self::Tuned | Self::TunedSparse | Self::TunedBehindRelays => "400",
         }
     }
 
     const fn file(self) -> &'static str {
         match self {
             Self::Stock => "stock.toml",
-            Self::Tuned => "tuned.toml",
+            Self::Tuned | Self::TunedBehindRelays => "tuned.toml",
             Self::TunedSparse => "tuned-sparse.toml",
         }
     }
@@ -96,17 +115,18 @@ impl Application {
 }
 
 impl<'a> Network<'a> {
-    pub(super) fn start(
+    pub(crate) fn start(
         programs: &'a Programs,
         settings: Settings,
         application: Application,
         directory: &Path,
     ) -> Result<Self, BenchError> {
         let program = programs.programs.join("peer-network");
+        let peer_port = if settings == Settings::TunedBehindRelays { PEER_PORTS.1 } else { PEER_PORTS.0 };
         // Its standard input is a pipe that closes when this process exits for any reason.
         let child = Command::new(&program)
             .args(["--application", application.name(), "--gogc", settings.gogc()])
-            .args(["--address", HOSTS[0], "--programs"])
+            .args(["--address", &HOSTS[0].to_string(), "--p2p-port", &peer_port.to_string(), "--programs"])
             .arg(&programs.programs)
             .arg("--config")
             .arg(programs.config.join(settings.file()))
@@ -137,7 +157,7 @@ impl<'a> Network<'a> {
     }
 
     /// Offers transactions at an even rate with `peer-load`.
-    pub(super) fn measure(
+    pub(crate) fn measure(
         &self,
         application: Application,
         accounts: u32,
@@ -155,7 +175,7 @@ impl<'a> Network<'a> {
     /// Offers transactions with CometBFT's own load tool, in one burst per second, and times them with its report tool.
     /// Latency runs from the creation of a transaction to the time in the header of the block after its own. The
     /// validators are stopped before the report runs.
-    pub(super) fn measure_with_its_own_tools(
+    pub(crate) fn measure_with_its_own_tools(
         mut self,
         directory: &Path,
         rate: u32,
@@ -207,7 +227,7 @@ impl<'a> Network<'a> {
     }
 
     /// Closes the pipe and waits for `peer-network` to exit.
-    pub(super) fn stop(&mut self) -> Result<(), BenchError> {
+    pub(crate) fn stop(&mut self) -> Result<(), BenchError> {
         drop(self.child.stdin.take());
         let failed = |error| BenchError::Io("peer-network".to_owned(), error);
         let deadline = Instant::now() + STOP_TIMEOUT;

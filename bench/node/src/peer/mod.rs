@@ -3,11 +3,10 @@
 //! Each measurement uses a new network of four validators. Every subject climbs the same rates until it no longer keeps
 //! up. Rates between the rungs are tried after that.
 
-mod comet;
+pub(crate) mod comet;
 mod ladder;
 mod verdict;
 
-use std::path::PathBuf;
 use std::time::Instant;
 
 use serde_json::{Value, json};
@@ -30,7 +29,7 @@ const SECONDS: u32 = 10;
 const SECONDS_QUICK: u32 = 4;
 
 /// Transactions per second and seconds of the warm-up that establishes connections before each measurement.
-const WARM_UP: (u32, u32) = (1_000, 2);
+pub(crate) const WARM_UP: (u32, u32) = (1_000, 2);
 
 /// A run whose P99 latency reaches this many milliseconds is late.
 const P99_MAX: f64 = 500.0;
@@ -42,12 +41,8 @@ const TAIL_MAX: f64 = 2.0;
 /// Compare BIZRA with CometBFT v0.40.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct PeerArguments {
-    /// Directory with the binaries built by `bench/cometbft/build.sh`.
-    #[arg(long, value_name = "DIR")]
-    programs: PathBuf,
-    /// Directory with CometBFT's configuration files.
-    #[arg(long, value_name = "DIR", default_value = "bench/cometbft/config")]
-    config: PathBuf,
+    #[command(flatten)]
+    programs: Programs,
     /// Run a smoke test with few rates and short measurements. Its results are not meaningful.
     #[arg(long)]
     quick: bool,
@@ -92,8 +87,8 @@ impl Subject {
             Self::Ours(Mode::Signed) => "bizra signed",
             Self::Ours(Mode::Opaque) => "bizra opaque",
             Self::Comet(Settings::Stock, Application::Kvstore) => "comet stock, kvstore",
-            Self::Comet(Settings::Tuned, Application::Kvstore) => "comet tuned, kvstore",
             Self::Comet(Settings::TunedSparse, Application::Kvstore) => "comet tuned sparse, kvstore",
+            Self::Comet(_, Application::Kvstore) => "comet tuned, kvstore",
             Self::Comet(_, Application::Signed) => "comet tuned, signed",
             Self::Comet(_, Application::SignedInBlocks) => "comet tuned, signed in blocks",
             Self::CometWithItsOwnTools => "comet tuned, kvstore, own tools",
@@ -155,7 +150,6 @@ impl Side {
 /// Runs the comparison. Returns `false` if a subject could not be measured at any rate.
 pub(crate) fn compare(bench: &Arguments, arguments: &PeerArguments) -> Result<bool, BenchError> {
     let started = Instant::now();
-    let programs = Programs { programs: arguments.programs.clone(), config: arguments.config.clone() };
     let seconds = arguments.seconds.unwrap_or(if arguments.quick { SECONDS_QUICK } else { SECONDS });
     let rungs = || if arguments.quick { RUNGS_QUICK.to_vec() } else { RUNGS.to_vec() };
     let mut sides: Vec<Side> = SUBJECTS
@@ -177,7 +171,7 @@ pub(crate) fn compare(bench: &Arguments, arguments: &PeerArguments) -> Result<bo
         for side in &mut sides {
             let Some(rate) = side.ladder.next() else { continue };
             running = true;
-            match measure(bench, &programs, side.subject, rate, seconds) {
+            match measure(bench, &arguments.programs, side.subject, rate, seconds) {
                 Ok(run) => {
                     let outcome = side.outcome(&run);
                     verdict::print_run(side.subject, &run, outcome);

@@ -1,0 +1,152 @@
+//! Measures latency and traffic with a delay between all validators, alternating between BIZRA and CometBFT.
+//!
+//! Each measurement uses a new network of four validators, whose connections all pass through [`relay`]s. BIZRA's
+//! validators connect through their peering ports. Clients have no delay to the validators.
+
+mod relay;
+
+use std::fs;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::process::Command;
+use std::time::Duration;
+
+use bizra_proto::configuration::{Configuration, PeeringConfiguration};
+use serde_json::{Value, json};
+
+use crate::devnet::VALIDATORS;
+use crate::load::{Run, load_command};
+use crate::nodes::{Nodes, SPARE};
+use crate::peer::WARM_UP;
+use crate::peer::comet::{self, Application, Programs, Settings};
+use crate::report::spread;
+use crate::{Arguments, BenchError, cores, write};
+use relay::Relays;
+
+/// The P95 latency must be below the first number of milliseconds up to a one-way delay of the second.
+const AIM: (f64, u64) = (200.0, 20);
+
+/// Compare BIZRA with CometBFT v0.40 under network delays.
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct RegionsArguments {
+    #[command(flatten)]
+    programs: Programs,
+    /// One-way delays, in milliseconds.
+    #[arg(long, value_delimiter = ',', default_value = "0,10,20,25,45")]
+    delays: Vec<u64>,
+}
+
+/// The runs of one system at one delay.
+#[derive(Default)]
+struct Series(Vec<Run>);
+
+impl Series {
+    fn range(&self, pointer: &str) -> (f64, f64) {
+        spread(&self.0, |run| run.number(pointer))
+    }
+
+    fn latency(&self, percentile: &str) -> (f64, f64) {
+        self.range(&format!("/latencyMilliseconds/{percentile}"))
+    }
+
+    fn print(&self, delay: u64, name: &str) {
+        let [p50, p95, p99, bytes] =
+            [self.latency("p50"), self.latency("p95"), self.latency("p99"), self.range("/relayedBytesPerTransaction")]
+                .map(|(least, most)| format!("{least:.0} to {most:.0}"));
+        let (applied, _) = spread(&self.0, |run| 100.0 * run.applied_share());
+        println!("{delay:>8} {name:>9} {p50:>13} {p95:>13} {p99:>13} {bytes:>22} {applied:>7.1}%");
+    }
+
+    fn json(&self) -> Value {
+        self.0.iter().map(Run::json).collect()
+    }
+}
+
+/// Runs the comparison. Returns `false` if any run misses an aim.
+pub(crate) fn compare(bench: &Arguments, arguments: &RegionsArguments) -> Result<bool, BenchError> {
+    println!("four validators each, {} signed transactions per second for {} s", bench.rate, bench.duration);
+    println!("delay ms    system        p50 ms        p95 ms        p99 ms  bytes per transaction  applied");
+    let (mut results, mut missed) = (Vec::new(), Vec::new());
+    for &delay in &arguments.delays {
+        let (mut ours, mut theirs) = (Series::default(), Series::default());
+        let relays = || Relays::new(Duration::from_millis(delay)).map_err(relay_failed);
+        for _ in 0..bench.runs {
+            ours.0.push(measure_bizra(bench, &relays()?)?);
+            theirs.0.push(measure_comet(bench, &arguments.programs, &relays()?)?);
+        }
+        ours.print(delay, "bizra");
+        theirs.print(delay, "cometbft");
+        let is_lower = |percentile| ours.latency(percentile).1 < theirs.latency(percentile).0;
+        let aims = [
+            (ours.0.iter().all(Run::all_applied), "all transactions applied".to_owned()),
+            (delay > AIM.1 || ours.latency("p95").1 < AIM.0, format!("P95 below {} ms", AIM.0)),
+            (is_lower("p50"), "P50 below CometBFT's".to_owned()),
+            (is_lower("p99"), "P99 below CometBFT's".to_owned()),
+        ];
+        missed.extend(aims.iter().filter(|(is_met, _)| !is_met).map(|(_, aim)| format!("{aim} at {delay} ms")));
+        results.push(json!({"delayMilliseconds": delay, "bizra": ours.json(), "cometbft": theirs.json()}));
+    }
+    for aim in &missed {
+        println!("  missed: {aim}");
+    }
+    write(&bench.out, "regions", &json!({"cores": cores(), "delays": results, "missed": missed}))?;
+    Ok(missed.is_empty())
+}
+
+fn relay_failed(error: std::io::Error) -> BenchError {
+    BenchError::Io("a relay".to_owned(), error)
+}
+
+/// Warms the network up, then measures it and adds its traffic to the results.
+fn measure(
+    bench: &Arguments,
+    relays: &Relays,
+    offer: impl Fn((u32, u32)) -> Result<Run, BenchError>,
+) -> Result<Run, BenchError> {
+    offer(WARM_UP)?;
+    let before = relays.bytes();
+    let mut run = offer((bench.rate, bench.duration))?;
+    run.results["relayedBytesPerTransaction"] = json!((relays.bytes() - before) as f64 / run.number("/offered"));
+    Ok(run)
+}
+
+fn measure_bizra(bench: &Arguments, relays: &Relays) -> Result<Run, BenchError> {
+    let mut nodes = Nodes::create(Command::new(&bench.node), &["--accounts", &bench.accounts.to_string()])?;
+    let mut seeds = Vec::new();
+    for index in 0..VALIDATORS {
+        let (name, listen) = (format!("v{index}"), SocketAddr::from((Ipv4Addr::LOCALHOST, nodes.port(index, SPARE))));
+        let address = relays.add((Ipv4Addr::LOCALHOST, 0).into(), listen).map_err(relay_failed)?.to_string();
+        seeds.push(address.clone());
+        let peering = PeeringConfiguration {
+            listen,
+            addresses: vec![address],
+            seeds: seeds.clone(),
+            shutdown_wait_seconds: 0,
+            allow_loopback: true,
+            ..PeeringConfiguration::default()
+        };
+        let file = nodes.configuration_file(&name);
+        use_only_peering(&file, peering)
+            .map_err(|error| BenchError::Network(format!("{}: {error}", file.display())))?;
+        nodes.start(&name, Command::new(&bench.node).arg("run"));
+    }
+    nodes.wait_ready();
+    measure(bench, relays, |load| {
+        let targets = (0..VALIDATORS).map(|node| nodes.url(node));
+        Run::of(load_command(Command::new(&bench.node), targets, bench.accounts, load), load.0, || nodes.watch())
+    })
+}
+
+fn use_only_peering(file: &std::path::Path, peering: PeeringConfiguration) -> Result<(), Box<dyn std::error::Error>> {
+    let local: Configuration = toml::from_str(&fs::read_to_string(file)?)?;
+    let remote = Configuration { tls: None, peers: Vec::new(), peering: Some(peering), ..local };
+    Ok(fs::write(file, toml::to_string(&remote)?)?)
+}
+
+fn measure_comet(bench: &Arguments, programs: &Programs, relays: &Relays) -> Result<Run, BenchError> {
+    let directory = tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error))?;
+    for (dialed, listen) in comet::relayed_addresses() {
+        relays.add(dialed, listen).map_err(relay_failed)?;
+    }
+    let network = comet::Network::start(programs, Settings::TunedBehindRelays, Application::Signed, directory.path())?;
+    measure(bench, relays, |(rate, seconds)| network.measure(Application::Signed, bench.accounts, rate, seconds))
+}
