@@ -1,6 +1,5 @@
 //! Compares two networks of four validators and a full node, of which one writes a backup. Both run at the same time,
-//! and are offered more than they can finalize. Each has a CPU of its own, which it shares with its load generator. On
-//! shared CPUs, the result would mostly show which network the scheduler happened to favor.
+//! and are offered more than the machine can finalize.
 
 use std::net::Ipv4Addr;
 use std::process::Command;
@@ -18,19 +17,19 @@ const NODES: [&str; 5] = ["v0", "v1", "v2", "v3", "f0"];
 
 pub(crate) fn compare(arguments: &Arguments) -> Result<(), BenchError> {
     let (bucket, accounts) = (S3::start_at(Ipv4Addr::LOCALHOST), arguments.accounts.to_string());
-    let start = |cpu, bucket| {
-        super::start(|| node_on(arguments, cpu), &["--full-nodes", "1", "--accounts", &accounts], &NODES, bucket)
+    let start = |bucket| {
+        super::start(|| Command::new(&arguments.node), &["--full-nodes", "1", "--accounts", &accounts], &NODES, bucket)
     };
     let mut pairs = Vec::new();
     // A standard error needs at least two pairs.
     for index in 0..arguments.runs.max(2) as usize {
-        // Alternate which network starts first, and so which CPU it gets.
+        // Alternate which network starts first.
         let mut buckets = [None, Some(&bucket)];
         buckets.rotate_left(index % 2);
-        let networks = [start(0, buckets[0])?, start(1, buckets[1])?];
+        let networks = [start(buckets[0])?, start(buckets[1])?];
         let mut pair = std::thread::scope(|scope| {
-            let second = scope.spawn(|| measure(arguments, 1, &networks[1]));
-            let first = measure(arguments, 0, &networks[0])?;
+            let second = scope.spawn(|| measure(arguments, &networks[1]));
+            let first = measure(arguments, &networks[0])?;
             Ok([first, second.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?])
         })?;
         // A backup that does not keep up would cost nothing.
@@ -53,17 +52,10 @@ pub(crate) fn compare(arguments: &Arguments) -> Result<(), BenchError> {
     write(&arguments.out, "backup", &document)
 }
 
-/// The command that runs the node's binary on one CPU.
-fn node_on(arguments: &Arguments, cpu: u8) -> Command {
-    let mut command = Command::new("taskset");
-    command.args(["--cpu-list", &cpu.to_string()]).arg(&arguments.node);
-    command
-}
-
-fn measure(arguments: &Arguments, cpu: u8, network: &Nodes) -> Result<Run, BenchError> {
+fn measure(arguments: &Arguments, network: &Nodes) -> Result<Run, BenchError> {
     let targets = (0..VALIDATORS).map(|node| network.url(node));
     let mut load =
-        load_command(node_on(arguments, cpu), targets, arguments.accounts, (arguments.rate, arguments.duration));
+        load_command(Command::new(&arguments.node), targets, arguments.accounts, (arguments.rate, arguments.duration));
     // The backlog takes several times as long as the load.
     load.args(["--drain", "120"]);
     Run::of(load, arguments.rate, || network.watch())
