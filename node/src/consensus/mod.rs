@@ -15,5 +15,5 @@ pub use disk::{ExecutedBlocks, NodeDisk};
 pub use keys::NodeKeys;
 pub use metrics::ConsensusMetrics;
 pub use record_file::{RecordFile, RecordFileError};
-pub use runtime::{Consensus, ConsensusError, ConsensusSetup, Ended, ReturnedPayloads};
-pub(crate) use runtime::{binding, is_record_refused, open_record};
+pub use runtime::{Consensus, ConsensusError, ConsensusSetup, Ended, ReturnedPayloads, binding};
+pub(crate) use runtime::{is_record_refused, open_record};

@@ -216,7 +216,7 @@ fn run(setup: ConsensusSetup, signals: Signals) -> Result<Ended, ConsensusError>
 }
 
 /// The chain, volume and key that a signing record is bound to (S1).
-pub(crate) fn binding(genesis_hash: Digest, volume_id: &str, public_key: [u8; 32]) -> Binding {
+pub fn binding(genesis_hash: Digest, volume_id: &str, public_key: [u8; 32]) -> Binding {
     Binding { genesis_hash, volume: Digest(Sha256::digest(volume_id.as_bytes()).into()), public_key }
 }
 

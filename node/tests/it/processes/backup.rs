@@ -4,6 +4,9 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::process::Command;
 
+use bizra_node::consensus::{RecordFile, binding};
+use bizra_node::identity::SignerFolder;
+use bizra_simplex::types::{Digest, Epoch, View};
 use bizra_test_support::random::Random;
 use bizra_test_support::s3::{BUCKET, S3};
 use bizra_test_support::{wait, wait_for_count};
@@ -79,16 +82,20 @@ fn restart(devnet: &Devnet, round: usize) -> (String, String) {
     (document, hash.to_owned())
 }
 
+/// Reads a stopped node's signing record. `recover report` would fail if the node was stopped while it lacked a batch.
+fn latest_vote(data: &str, genesis_hash: Digest) -> (Epoch, View) {
+    let signer = SignerFolder::open_unchecked(data.as_ref()).unwrap();
+    let binding = binding(genesis_hash, &signer.volume_id().unwrap(), signer.consensus_key().unwrap().public_key());
+    RecordFile::read(&signer.record_path(), &binding).unwrap().latest()
+}
+
 /// A validator that was only cut off has signed blocks above the restored height. Its key must never sign again.
 fn assert_cut_off_validator_stays_silent(devnet: &mut Devnet, document: &str) {
     let (data, config) = (devnet.path("lost-1-v3"), devnet.path("lost-1-v3/node.toml"));
     let refusal = apply(document, &config).unwrap_err();
     assert!(refusal.contains("ahead of the reporting nodes") || refusal.contains("has signed in epoch"), "{refusal}");
-    let latest_vote = || {
-        serde_json::from_str::<Value>(&run(&["recover", "report", "--config", &config, "--out", "-"]).unwrap()).unwrap()
-            ["latestVote"]
-            .take()
-    };
+    let genesis_hash = devnet.genesis().hash;
+    let latest_vote = || latest_vote(&data, genesis_hash);
     let before = latest_vote();
     // An administrator discards its blocks and starts it in place of its successor.
     run(&["reset-database", "--data-dir", &data]).unwrap();
@@ -104,9 +111,9 @@ fn assert_cut_off_validator_stays_silent(devnet: &mut Devnet, document: &str) {
     let height = devnet.wait_height(0, 1);
     devnet.wait_height(3, height + 3);
     old.stop();
-    let epoch = serde_json::from_slice::<Value>(&fs::read(document).unwrap()).unwrap()["epoch"].take();
+    let epoch = serde_json::from_slice::<Value>(&fs::read(document).unwrap()).unwrap()["epoch"].as_u64().unwrap();
     let after = latest_vote();
-    assert!(after == before || after == serde_json::json!({"epoch": epoch, "view": 0}), "{before} became {after}");
+    assert!(after == before || after == (Epoch(epoch), View(0)), "{before:?} became {after:?}");
     devnet.run(3);
 }
 
@@ -138,7 +145,6 @@ fn a_chain_that_loses_every_volume_twice_is_restored_from_its_backup() {
         }
         wait_backed_up(&devnet, "snapshot_height", 1);
         drop(backup);
-        // A validator that is stopped while it lacks a batch cannot report.
         drop(traffic);
         let lost = devnet.wait_height(3, devnet.height(3).unwrap() + 5);
         if let [(first, _)] = &documents[..] {
