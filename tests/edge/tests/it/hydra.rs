@@ -70,6 +70,8 @@ async fn a_machine_pays_with_client_credentials_and_keeps_working_during_key_rot
     let folder = tempfile::tempdir().unwrap();
     let mut hydra = Hydra::start(folder.path());
     // Hydra generates its keys on the first request. Two concurrent first requests would each get a different key set.
+    // If that takes longer than its write timeout, it stores the keys and closes the connection.
+    drop(hydra.public.ask(Method::GET, "/.well-known/jwks.json", &[], "").await);
     assert_eq!(hydra.public.get("/.well-known/jwks.json").await.status, 200);
     let till = json!({
         "client_id": "till", "client_secret": "of-the-till", "grant_types": ["client_credentials"],
