@@ -427,7 +427,7 @@ impl Cli {
                 let options = SurveyOptions { timeout, until, progress: |line| eprintln!("{line}") };
                 let directory = out.unwrap_or_else(|| PathBuf::from(format!("bizra-recover-{network}")));
                 let surveyed = recover::survey(&client, (&namespace, &network), &directory, options).await?;
-                print(&recover::show(&directory, &surveyed.nodes));
+                print(&surveyed.text);
                 // Scripts take the draft command from the end of the standard output.
                 eprint!("{}", surveyed.next_steps);
                 return Ok(ExitCode::from(u8::from(!surveyed.nodes.iter().all(|node| node.has_key))));

@@ -50,6 +50,11 @@ Continue only if the original validators can never run again (docs/backup.md).
 
 ";
 
+const MEMBER_STEPS: &str = "\
+to the member that coordinates the restart. It holds only public data.
+The restart document needs the keys and reports of all members (docs/consortium.md#restart-a-halted-chain).
+";
+
 /// Settings of a survey.
 #[derive(Clone, Copy, Debug)]
 pub struct SurveyOptions {
@@ -65,7 +70,9 @@ pub struct SurveyOptions {
 pub struct Survey {
     /// The result for each node.
     pub nodes: Vec<Surveyed>,
-    /// The commands that follow the draft.
+    /// Those results as text, followed by the command that drafts the restart if it needs no other cluster.
+    pub text: String,
+    /// The remaining steps.
     pub next_steps: String,
 }
 
@@ -164,7 +171,13 @@ pub async fn survey(
             folder.write(&format!("{name}.report.json"), report)?;
         }
     }
-    Ok(Survey { nodes: surveyed, next_steps: next_steps(network, path) })
+    // A draft from one member's nodes would remove all other members from the chain.
+    let (text, next_steps) = if network.spec.peering.is_some() {
+        (results(&surveyed), format!("\nSend {} {MEMBER_STEPS}", path.display()))
+    } else {
+        (show(path, &surveyed), next_steps(network, path))
+    };
+    Ok(Survey { nodes: surveyed, text, next_steps })
 }
 
 /// Lists the nodes of the namespace, once the operator has created those of a Network that was just applied.
@@ -393,13 +406,18 @@ fn refusal(pod: &Pod) -> Option<(Option<ExitReason>, String)> {
     Some((ExitReason::from_code(failed.exit_code), parsed.unwrap_or(message)))
 }
 
-/// Formats each node's result and the command to run next.
-pub fn show(folder: &Path, surveyed: &[Surveyed]) -> String {
+/// Formats each node's result.
+fn results(surveyed: &[Surveyed]) -> String {
     let line = |node: &Surveyed| match &node.height {
         Ok(height) if node.is_restored => format!("{}: height {height}, with new keys\n", node.name),
         Ok(height) => format!("{}: height {height}\n", node.name),
         Err(why) => format!("{}: no report: {why}\n", node.name),
     };
+    surveyed.iter().map(line).collect()
+}
+
+/// Formats each node's result and the command to run next.
+fn show(folder: &Path, surveyed: &[Surveyed]) -> String {
     let folder = folder.display();
     let draft = format!("bizra-node recover draft --genesis {folder}/{} --out {folder}/restart.json", genesis::FILE);
     let validators = surveyed.iter().filter(|node| node.power > 0 && node.has_key);
@@ -417,7 +435,7 @@ pub fn show(folder: &Path, surveyed: &[Surveyed]) -> String {
     let height = surveyed.iter().filter_map(|node| node.height.as_ref().ok()).max().filter(|_| is_restore);
     let warning = height.map(|height| format!("The chain will resume after height {height}. {RESTORE_WARNING}"));
     let warning = warning.unwrap_or_default();
-    format!("{}\n{warning}{}\n", surveyed.iter().map(line).collect::<String>(), command.join(" \\\n  "))
+    format!("{}\n{warning}{}\n", results(surveyed), command.join(" \\\n  "))
 }
 
 #[cfg(test)]
