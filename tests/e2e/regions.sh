@@ -30,4 +30,4 @@ trap finish EXIT
 cp "${BIZRA_IMAGE_ARCHIVE:-$cache/image/bizra.tar}" "$work/bizra.tar"
 export BIZRA_IMAGE_ARCHIVE=$work/bizra.tar TEST_HANG_SECONDS=${TEST_HANG_SECONDS:-21600}
 [[ $# -gt 0 ]] || set -- ""
-tests/with.sh -- tests/cargo-test.sh --as-root --test e2e -- --ignored --nocapture --test-threads 1 "${@/#/regions::}"
+tests/with.sh s3 -- tests/cargo-test.sh --as-root --test e2e -- --ignored --nocapture --test-threads 1 "${@/#/regions::}"

@@ -1,8 +1,9 @@
 //! Creates, partitions and destroys named embedded clusters, which stand for the regions of a chain. Each has one host
 //! and its own operator. `tests/e2e/regions.sh` builds what they need.
 
-use std::process::Command;
+use std::{path::Path, process::Command};
 
+use bizra_test_support::Process;
 use kube::{
     Client, Config,
     config::{KubeConfigOptions, Kubeconfig},
@@ -40,6 +41,11 @@ impl Region {
     /// Runs a command of the `cluster` program, such as `partition`, and returns its standard output.
     pub async fn command(&self, arguments: &[&str]) -> Result<String, ScenarioError> {
         run(&self.line(&[&["cluster"], arguments].concat())).await
+    }
+
+    /// Starts a program on the cluster's host, outside Kubernetes. It ends with the cluster at the latest.
+    pub fn start_on_host(&self, program: &[&str], log: &Path) -> Process {
+        Process::start(Command::new("env").args(self.line(&["cluster", "node-exec", "0"])).args(program), log)
     }
 
     /// The path of the administrator's kubeconfig.

@@ -2,6 +2,7 @@
 //! accepted.
 
 pub mod frames;
+pub mod member;
 pub mod raw;
 pub mod remote;
 

@@ -67,6 +67,14 @@ impl Consortium {
         Ok(())
     }
 
+    /// Makes every member vote for this limit on an owner's power, and for no other owner.
+    pub(super) fn vote(&mut self, owner: &str, power: u64) {
+        for member in &mut self.members {
+            member.network["spec"]["members"] = json!([{"owner": owner, "powerMax": power}]);
+            member.apply();
+        }
+    }
+
     /// Begins a step, and returns the height at which it begins.
     pub(super) async fn begin(&self) -> Outcome<u64> {
         self.traffic.begin();

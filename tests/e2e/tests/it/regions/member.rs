@@ -116,6 +116,11 @@ impl Member {
         Ok(self.wait_status("has an address", has_address).await?.peering.unwrap())
     }
 
+    /// An address of the cluster's host that other clusters can reach. Kubernetes assigns the lowest node ports last.
+    pub(super) async fn spare_address(&self) -> Outcome<String> {
+        Ok(format!("{}:30001", self.peering().await?.addresses[0].rsplit_once(':').unwrap().0))
+    }
+
     /// Waits until the operator reports this much power in sync, out of this total.
     pub(super) async fn wait_power(&self, ready: u64, total: u64) -> Outcome {
         let is_reached = |status: &NetworkStatus| {

@@ -1,12 +1,16 @@
 //! One chain on four clusters, which reach each other only through node ports. Each test founds its own chain with the
 //! commands of `docs/consortium.md`. The tests create their clusters, so only `make e2e-regions` runs them.
 
+mod backup;
 mod consortium;
+mod hostile;
 mod isolation;
 mod maintenance;
 mod member;
 mod outages;
 mod page;
+mod restart;
+mod standalone;
 mod tutorial;
 
 use std::time::Duration;

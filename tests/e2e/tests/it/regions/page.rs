@@ -12,13 +12,17 @@ pub(super) struct Page {
     pub(super) fund: Vec<String>,
     pub(super) save_seed: Vec<String>,
     pub(super) rebuild: Vec<String>,
+    pub(super) survey: Vec<String>,
+    pub(super) draft: Vec<String>,
+    pub(super) sign: Vec<String>,
+    pub(super) resume: Vec<String>,
 }
 
 impl Page {
     pub(super) fn read() -> Self {
         let blocks = commands(&std::fs::read_to_string(from_root("docs/consortium.md")).unwrap());
-        let [export, genesis, join, check, join_later, fund, save_seed, rebuild] =
+        let [export, genesis, join, check, join_later, fund, save_seed, rebuild, survey, draft, sign, resume] =
             blocks.try_into().expect("the page has other command blocks");
-        Self { export, genesis, join, check, join_later, fund, save_seed, rebuild }
+        Self { export, genesis, join, check, join_later, fund, save_seed, rebuild, survey, draft, sign, resume }
     }
 }

@@ -1,11 +1,11 @@
-//! The life of a consortium after its founding: node pools, a rebuilt member, and a fifth member that comes and goes.
+//! The life of a consortium after its founding: a rebuilt member, members that come and go, a backup and node pools.
 
 use std::time::{Duration, Instant};
 
 use bizra_operator::api::NetworkStatus;
 use serde_json::json;
 
-use super::{Outcome, check_limit, consortium::Consortium, isolation, member::Member};
+use super::{Outcome, backup, check_limit, consortium::Consortium, isolation, member::Member, standalone};
 
 const REBUILD_MAX: Duration = Duration::from_mins(15);
 
@@ -29,13 +29,6 @@ async fn rebuild_a_member(chain: &mut Consortium) -> Outcome {
     chain.check_progress(from, "loss of a cluster").await
 }
 
-fn vote(members: &mut [Member], owner: &str, power: u64) {
-    for member in members {
-        member.network["spec"]["members"] = json!([{"owner": owner, "powerMax": power}]);
-        member.apply();
-    }
-}
-
 async fn admit_and_expel_a_member(chain: &mut Consortium) -> Outcome {
     let mut newcomer = Member::create("bank-e", chain.directory.path()).await?;
     newcomer.receive("genesis.json", chain.members[0].name);
@@ -45,7 +38,7 @@ async fn admit_and_expel_a_member(chain: &mut Consortium) -> Outcome {
         |status: &NetworkStatus| status.conditions.iter().any(|condition| condition.reason == "NotAuthorized");
     let owner = newcomer.wait_status("is rejected", is_rejected).await?.peering.unwrap().owners.remove(0);
 
-    vote(&mut chain.members, &owner, 1);
+    chain.vote(&owner, 1);
     let sponsor = &mut chain.members[0];
     sponsor.select_node().await?;
     sponsor.shell.run(&format!("OWNER={owner}"));
@@ -54,7 +47,7 @@ async fn admit_and_expel_a_member(chain: &mut Consortium) -> Outcome {
     newcomer.wait_vote_above(sponsor.height().await?).await?;
     newcomer.scenario.wait_ready(newcomer.name, 120).await?;
 
-    vote(&mut chain.members, &owner, 0);
+    chain.vote(&owner, 0);
     chain.wait_all_voting().await
 }
 
@@ -65,6 +58,8 @@ async fn members_found_a_chain_rebuild_a_destroyed_cluster_and_admit_and_expel_a
     isolation::check(&chain.members).await?;
     rebuild_a_member(&mut chain).await?;
     admit_and_expel_a_member(&mut chain).await?;
+    standalone::admit_and_expel(&mut chain).await?;
+    backup::write_and_verify(&mut chain.members[1]).await?;
     start_pools(&chain).await?;
     chain.finish().await
 }

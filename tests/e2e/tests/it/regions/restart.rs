@@ -1,0 +1,54 @@
+//! The loss of two of the four clusters, after which the members restart the chain together.
+
+use std::time::{Duration, Instant};
+
+use super::{Outcome, check_limit, consortium::Consortium};
+
+const RECOVERY_MAX: Duration = Duration::from_mins(15);
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "creates six clusters; make test-all runs it"]
+async fn the_members_restart_a_chain_that_has_lost_two_clusters() -> Outcome {
+    let mut chain = Consortium::found().await?;
+    let (from, first) = (chain.begin().await?, &chain.members[0]);
+    first.scenario.wait_height(&first.pod(), from + 100, 120).await?;
+    chain.check_progress(from, "before the loss").await?;
+
+    let started = Instant::now();
+    for mut member in chain.replace_clusters(2).await? {
+        member.run(&chain.page.rebuild);
+        chain.members.push(member);
+    }
+    let Consortium { members, page, .. } = &mut chain;
+    let names: Vec<&str> = members.iter().map(|member| member.name).collect();
+    for member in members.iter_mut() {
+        let printed = member.run(&page.survey);
+        assert!(!printed.contains("recover draft --genesis"), "one member's draft would omit the others: {printed}");
+    }
+    names.iter().for_each(|name| members[0].receive(&format!("bizra-recover-{name}"), name));
+    members[0].run(&page.draft);
+    let shown = members[0].shell.run("bizra-node recover show --document restart.json --genesis genesis.json -o json");
+    let hash = &shown.split_once(r#""hash": ""#).unwrap().1[..64];
+    // Three of the four owners sign, one after the other.
+    let mut holder = names[0];
+    for member in &mut members[..3] {
+        member.receive("restart.json", std::mem::replace(&mut holder, member.name));
+        member.shell.run(&format!("HASH={hash}"));
+        member.run(&page.sign);
+    }
+    for member in members.iter_mut() {
+        member.receive("restart.json", holder);
+        member.run(&page.resume);
+    }
+    for member in members.iter_mut() {
+        member.run(&page.check);
+    }
+    let rebuilt = &mut members[3];
+    rebuilt.wait_vote_above(from).await?;
+    rebuilt.select_node().await?;
+    rebuilt.shell.run(&format!("OWNER={}", "07".repeat(32)));
+    rebuilt.run(&page.fund);
+    check_limit("from the loss of two clusters until a payment is finalized", started.elapsed(), RECOVERY_MAX);
+    chain.wait_all_voting().await?;
+    chain.finish().await
+}
