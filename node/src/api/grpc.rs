@@ -1,4 +1,4 @@
-//! The gRPC server, with the Ledger, health and reflection services. Events and Submissions are in sibling modules.
+//! The gRPC server, with the Ledger, health and reflection services. The other services are in sibling modules.
 
 use std::future::Future;
 use std::time::Duration;
@@ -7,6 +7,7 @@ use bizra_client::MIN_HEIGHT;
 use bizra_ledger::Probation;
 use bizra_ledger::events::parameters_message;
 use bizra_proto::v1;
+use bizra_proto::v1::accounts_server::AccountsServer;
 use bizra_proto::v1::events_server::EventsServer;
 use bizra_proto::v1::ledger_server::{Ledger, LedgerServer};
 use bizra_proto::v1::submissions_server::SubmissionsServer;
@@ -34,6 +35,8 @@ use crate::state::OwnerState;
 const MESSAGE_MAX_BYTES: usize = 1024 * 1024;
 /// Maximum size of an events request: a position and all type names, plus a margin.
 const EVENTS_REQUEST_MAX_BYTES: usize = 4 * 1024;
+/// Maximum size of a request for accounts, with a margin so that too many addresses get a specific error.
+const ACCOUNTS_REQUEST_MAX_BYTES: usize = 64 * 1024;
 /// Maximum concurrent calls on one connection.
 const CALLS_PER_CONNECTION_MAX: u32 = 256;
 /// An idle connection is pinged at this interval, and closed if it does not respond.
@@ -62,6 +65,7 @@ pub async fn serve_grpc(
             .register_encoded_file_descriptor_set(v1::FILE_DESCRIPTOR_SET)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
             .with_service_name(LedgerServer::<LedgerService>::NAME)
+            .with_service_name(AccountsServer::<LedgerService>::NAME)
             .with_service_name(EventsServer::<EventsService>::NAME)
             .with_service_name(SubmissionsServer::<SubmissionsService>::NAME)
             .with_service_name(tonic_health::pb::health_server::SERVICE_NAME)
@@ -71,11 +75,14 @@ pub async fn serve_grpc(
         .max_decoding_message_size(EVENTS_REQUEST_MAX_BYTES);
     let submissions = SubmissionsServer::new(SubmissionsService { gateway: gateway.clone() })
         .max_decoding_message_size(MESSAGE_MAX_BYTES);
+    let accounts = AccountsServer::new(LedgerService { gateway: gateway.clone() })
+        .max_decoding_message_size(ACCOUNTS_REQUEST_MAX_BYTES);
     let limits = axum::middleware::from_fn_with_state(gateway.limits.clone(), fairness::limit_grpc);
     let routes = Routes::new(health_service)
         .add_service(reflection)
         .add_service(reflection_alpha)
         .add_service(ledger_endpoint(gateway))
+        .add_service(accounts)
         .add_service(events)
         .add_service(submissions)
         .into_axum_router()
@@ -121,9 +128,9 @@ pub async fn serve_grpc(
     }
 }
 
-/// Implements the Ledger service on top of a gateway.
+/// Implements the Ledger and Accounts services on top of a gateway.
 pub struct LedgerService {
-    gateway: Gateway,
+    pub(super) gateway: Gateway,
 }
 
 impl Gateway {
@@ -139,7 +146,7 @@ impl Gateway {
 
 impl LedgerService {
     /// Answers a query once the node has reached the request's minimum height.
-    async fn query<T, R>(
+    pub(super) async fn query<T, R>(
         &self,
         method: &'static str,
         request: Request<T>,

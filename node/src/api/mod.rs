@@ -8,6 +8,7 @@ mod events;
 mod explorer;
 mod fairness;
 mod grpc;
+mod grpc_accounts;
 mod grpc_events;
 mod grpc_submissions;
 #[allow(unused_qualifications, reason = "caused by utoipa's macros")]
@@ -56,6 +57,7 @@ use crate::state::LedgerReader;
 pub use events::event_json;
 pub(crate) use grpc::fixed;
 pub use grpc::{LedgerEndpoint, ledger_endpoint, serve_grpc};
+pub use grpc_accounts::ADDRESSES_MAX;
 pub use history::history_client;
 pub use http_submissions::read_transaction;
 pub use metrics::GatewayMetrics;

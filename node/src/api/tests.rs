@@ -269,8 +269,13 @@ async fn reflection_lists_only_the_services_of_this_port() {
 
     let node = node().await;
     let channel = tonic::transport::Endpoint::from_shared(node.grpc.clone()).unwrap().connect().await.unwrap();
-    let expected =
-        ["bizra.node.v1.Events", "bizra.node.v1.Ledger", "bizra.node.v1.Submissions", "grpc.health.v1.Health"];
+    let expected = [
+        "bizra.node.v1.Accounts",
+        "bizra.node.v1.Events",
+        "bizra.node.v1.Ledger",
+        "bizra.node.v1.Submissions",
+        "grpc.health.v1.Health",
+    ];
     let (host, list) = (String::new(), String::new());
 
     let question = v1::server_reflection_request::MessageRequest::ListServices(list.clone());

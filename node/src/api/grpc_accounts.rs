@@ -1,0 +1,56 @@
+//! The Accounts service, which reads many accounts in one call.
+
+use bizra_ledger::Account;
+use bizra_proto::v1::accounts_server::Accounts;
+use bizra_proto::v1::{AccountState, GetAccountsRequest, GetAccountsResponse};
+use bizra_transaction::Address;
+use tonic::{Request, Response, Status};
+
+use super::grpc::{LedgerService, fixed};
+
+/// Maximum number of addresses in one request. Rate limits count requests, so each must stay cheap.
+pub const ADDRESSES_MAX: usize = 100;
+
+#[tonic::async_trait]
+impl Accounts for LedgerService {
+    async fn get_accounts(
+        &self,
+        request: Request<GetAccountsRequest>,
+    ) -> Result<Response<GetAccountsResponse>, Status> {
+        self.query("GetAccounts", request, async |GetAccountsRequest { addresses }| {
+            if addresses.len() > ADDRESSES_MAX {
+                let message = format!("the request has {} addresses; send at most {ADDRESSES_MAX}", addresses.len());
+                return Err(Status::invalid_argument(message));
+            }
+            let addresses: Vec<Address> =
+                addresses.iter().map(|bytes| fixed(bytes, "an address").map(Address)).collect::<Result<_, _>>()?;
+            let accounts = self.gateway.read(move |gateway| gateway.ledger.accounts(&addresses)).await?;
+            let message = |Account { balance, nonce }| AccountState { balance, nonce };
+            Ok(GetAccountsResponse { accounts: accounts.into_iter().map(message).collect() })
+        })
+        .await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use bizra_proto::ceremony::GenesisAccount;
+    use bizra_proto::v1::accounts_client::AccountsClient;
+
+    use super::super::testing::OneNode;
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn accounts_are_returned_in_order_and_invalid_requests_are_rejected() {
+        let funded = |byte: u8| GenesisAccount { address: Address([byte; 32]).to_string(), balance: byte.to_string() };
+        let node = OneNode::start(vec![funded(1), funded(2)]).await;
+        let mut client = AccountsClient::connect(node.grpc.clone()).await.unwrap();
+        let mut read = async |addresses| client.get_accounts(GetAccountsRequest { addresses }).await;
+        let accounts = read([2, 9, 1, 2].map(|byte| vec![byte; 32]).into()).await.unwrap().into_inner().accounts;
+        assert_eq!(accounts, [2, 0, 1, 2].map(|balance| AccountState { balance, nonce: 0 }));
+        for invalid in [vec![vec![1; 31]], vec![vec![1; 32]; ADDRESSES_MAX + 1]] {
+            assert_eq!(read(invalid).await.unwrap_err().code(), tonic::Code::InvalidArgument);
+        }
+    }
+}
