@@ -31,7 +31,9 @@ impl<K: Copy + Eq + Hash, V: Copy> Generations<K, V> {
     /// Adds or replaces an entry.
     pub(crate) fn put(&mut self, key: K, value: V) {
         if self.young.len() >= self.generation_max && !self.young.contains_key(&key) {
-            self.old = std::mem::take(&mut self.young);
+            // Reusing the table avoids growing a new one.
+            std::mem::swap(&mut self.young, &mut self.old);
+            self.young.clear();
         }
         self.young.insert(key, value);
     }

@@ -49,6 +49,7 @@ mod metrics;
 pub mod monitoring;
 pub mod node;
 pub mod p2p;
+mod parallel;
 pub mod peering;
 pub mod recovery;
 pub mod relay;

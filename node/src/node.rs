@@ -99,8 +99,7 @@ impl Node {
         NodeOptions { versions, backup }: NodeOptions,
     ) -> Result<Self, Termination> {
         let history = configuration.history.as_deref().and_then(history_client);
-        let (genesis, genesis_file) = LoadedGenesis::load_with_bytes(&configuration.genesis_file)?;
-        let (genesis, genesis_file) = (Arc::new(genesis), bytes::Bytes::from(genesis_file));
+        let (mut genesis, genesis_file) = LoadedGenesis::load_with_bytes(&configuration.genesis_file)?;
         let signer = SignerFolder::open(&configuration.data_dir, &configuration.volume_id)?;
         signer.pin_genesis(genesis.hash)?;
         let restarts = PinnedRestarts::load(&signer, &genesis)?;
@@ -153,6 +152,9 @@ impl Node {
         let ledger = Ledger::open(database.clone(), &genesis.genesis, genesis.policy, genesis.hash, ledger_metrics)
             .map_err(|error| rebuild_hint(error.into(), &data_dir))?
             .with_restarts(restarts.ledger());
+        // Only the ledger needs the accounts, and a million of them take over 100 MiB.
+        genesis.genesis.accounts = Vec::new();
+        let genesis = Arc::new(genesis);
         folders.unmark_corrupt()?;
         let empty = unfinished || blocks.finalized().0 == Height(0);
         let snapshots = SnapshotStore::open(&folders.snapshots()).map_err(StorageError::from)?;
@@ -192,7 +194,7 @@ impl Node {
         let start_backup = |settings| -> Result<BackupService, Termination> {
             let source = BackupSource {
                 genesis: Arc::clone(&genesis),
-                genesis_file: genesis_file.clone(),
+                genesis_file: genesis_file.into(),
                 restarts: restarts.clone(),
                 blocks: blocks.clone(),
                 ledger: LedgerReader::new(database.clone()),

@@ -66,6 +66,13 @@ impl LtHash {
         self.fold(&element(key, value), u16::wrapping_sub);
     }
 
+    /// Applies the additions and removals that were made to `changes`, which began as the sum over no entries.
+    pub fn merge(&mut self, changes: &Self) {
+        for (lane, change) in self.lanes.iter_mut().zip(changes.lanes.iter()) {
+            *lane = lane.wrapping_add(*change);
+        }
+    }
+
     /// Returns the SHA-256 of the lanes, which is the value in block headers.
     pub fn digest(&self) -> Digest {
         Digest(Sha256::digest(self.encode()).into())
@@ -94,6 +101,17 @@ mod tests {
 
     fn key(seed: u8) -> EntryKey {
         EntryKey::new(Domain::Account, [seed; 32])
+    }
+
+    #[test]
+    fn changes_that_are_merged_equal_changes_in_place() {
+        let (mut sum, mut changes, mut expected) = (LtHash::default(), LtHash::default(), LtHash::default());
+        sum.add(&key(1), b"one");
+        changes.remove(&key(1), b"one");
+        changes.add(&key(2), b"two");
+        sum.merge(&changes);
+        expected.add(&key(2), b"two");
+        assert!(sum == expected);
     }
 
     #[test]

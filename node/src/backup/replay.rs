@@ -168,10 +168,11 @@ impl Replay {
             && origin.is_some_and(|origin| verify_signatures(&[(origin.key, digest.0.to_vec(), batch.signature)]))
     }
 
-    /// Stores and executes verified runs. Each run is one write, so that a restore can resume after any of them.
+    /// Stores and executes verified runs. They are one write, after which an interrupted restore resumes.
     fn execute(&mut self, runs: &[Run]) -> Result<(), BackupError> {
         let database = self.database.clone();
-        let mut writes = database.writes();
+        let mut writes = database.writes_deferring_effects();
+        writes.include_deferred();
         let executed = self.ledger.executed();
         let blocks = runs.iter().flat_map(|run| &run.blocks).filter(|(block, _)| block.height > executed);
         let batches = blocks.flat_map(|(block, batches)| block.batches.iter().copied().zip(batches.iter().cloned()));
@@ -193,8 +194,8 @@ impl Replay {
                 let link = Link { block: last.clone(), finalization: run.certificate.clone(), next: next.voters() };
                 self.blocks.put_link(&mut writes, &link)?;
             }
-            std::mem::replace(&mut writes, database.writes()).commit_unsynced()?;
         }
+        writes.commit_unsynced()?;
         let Some(last) = runs.last().and_then(Run::last) else { return Ok(()) };
         self.blocks.finalized_to(last);
         self.last = Some(last.clone());

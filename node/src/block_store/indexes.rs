@@ -83,11 +83,11 @@ pub fn verify_indexes(
         }
     }
     let mut checks = Keys::new(genesis.hash, restarts.clone());
-    let mut payloads = PayloadVerifier::new(ChainId::new(&genesis.genesis.chain_id).ok_or(VerifyError::ChainId)?);
+    let payloads = PayloadVerifier::new(ChainId::new(&genesis.genesis.chain_id).ok_or(VerifyError::ChainId)?);
     for item in store.entries(Family::Batches)? {
         let (key, value) = item?;
         report.batches += 1;
-        if let Err(what) = check_batch_entry(store, &key, &value, oldest, &mut checks, &mut payloads, sets)? {
+        if let Err(what) = check_batch_entry(store, &key, &value, oldest, &mut checks, &payloads, sets)? {
             return Err(wrong(Family::Batches, &key, &what));
         }
     }
@@ -171,7 +171,7 @@ fn check_batch_entry(
     value: &[u8],
     oldest: Height,
     checks: &mut Keys,
-    payloads: &mut PayloadVerifier,
+    payloads: &PayloadVerifier,
     sets: Sets<'_>,
 ) -> Checked {
     let Some(digest) = digest_in(key) else { return invalid("has an unknown key type") };

@@ -43,7 +43,7 @@ impl Verifier {
         // Unbounded, but only the driver sends, and it caps each origin's batches that are being verified or unordered.
         let (sender, receiver) = mpsc::channel::<Unverified>();
         let thread = std::thread::Builder::new().name("verifier".to_owned()).spawn(move || {
-            let mut verifier = PayloadVerifier::new(chain);
+            let verifier = PayloadVerifier::new(chain);
             let mut waiting = Waiting::default();
             while let Some(batches) = gather(&mut waiting, &receiver) {
                 let payloads: Vec<_> = batches.iter().map(|it| (it.batch.payload.clone(), it.protocol)).collect();

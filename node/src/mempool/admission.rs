@@ -114,7 +114,7 @@ impl Checks<'_> {
         &self,
         round: &[Bytes],
         pending: &Mutex<PendingSet>,
-        signatures: &mut SignatureChecker,
+        signatures: &SignatureChecker,
     ) -> Vec<Verdict> {
         let mut verdicts = vec![Verdict::Refused(Rejection::Unavailable); round.len()];
         let mut set_verdict = |place: usize, verdict| {
@@ -236,7 +236,7 @@ impl Checks<'_> {
     }
 
     /// The indexes of the candidates with an invalid signature.
-    fn forged(&self, candidates: &[Candidate<'_>], signatures: &mut SignatureChecker) -> Vec<usize> {
+    fn forged(&self, candidates: &[Candidate<'_>], signatures: &SignatureChecker) -> Vec<usize> {
         if candidates.is_empty() || !self.chain.is_signed() {
             return Vec::new();
         }

@@ -24,6 +24,10 @@ use super::signatures::SignatureChecker;
 /// Batching window, measured from the first submission. A batch is sent after this time plus the time of its checks.
 const COLLECT_TIME: Duration = Duration::from_millis(10);
 
+/// Batching window of a node that relays. The validator batches the transactions again, so this window only saves
+/// messages and signature checks.
+const COLLECT_TIME_RELAYING: Duration = Duration::from_millis(4);
+
 /// Batching window under load. Each batch costs every validator a message, a signature check and a record, and larger
 /// batches are cheaper to verify per signature.
 const COLLECT_TIME_BUSY: Duration = Duration::from_millis(25);
@@ -119,9 +123,10 @@ impl Batcher {
     /// Collects requests until the batching window ends or there are enough transactions for a round.
     fn collect(&mut self, first: Input, inputs: &Receiver<Input>) {
         let start = Instant::now();
-        let mut count = self.receive(first);
+        let (mut count, relays) = (self.receive(first), !self.orders());
         while (1..ROUND_MAX).contains(&count) {
             let time = match count {
+                _ if relays => COLLECT_TIME_RELAYING,
                 ..BUSY_TRANSACTIONS => COLLECT_TIME,
                 BUSY_TRANSACTIONS..FULL_TRANSACTIONS if self.checks_time < CHECKS_TIME_SLOW => COLLECT_TIME_BUSY,
                 _ => COLLECT_TIME_FULL,
@@ -228,7 +233,7 @@ impl Batcher {
             metrics: &shared.metrics,
         };
         let start = Instant::now();
-        let verdicts = checks.run(&transactions, &shared.pending, &mut self.signatures);
+        let verdicts = checks.run(&transactions, &shared.pending, &self.signatures);
         self.checks_time = start.elapsed();
         self.sequence(|sequencer, round| {
             for (Item { bytes, trace, answer, .. }, verdict) in items.into_iter().zip(verdicts) {

@@ -8,6 +8,7 @@
 //! zebra also uses. Single signatures, such as those of a failed batch, are verified by zebra itself.
 
 use std::collections::hash_map::Entry;
+use std::sync::{Mutex, PoisonError};
 
 use ahash::{HashMap, HashMapExt as _};
 use bizra_transaction::{Debit, Transaction};
@@ -19,9 +20,13 @@ use ed25519_zebra::{Signature, VerificationKey};
 use sha2::{Digest as _, Sha512};
 
 use crate::generations::Generations;
+use crate::parallel;
 
 /// Maximum signatures per equation. Only a backlog produces this many, and larger sets gain little.
 pub(super) const SIGNATURES_AT_ONCE_MAX: usize = 4_096;
+
+/// Minimum signatures in the equation of one core. Smaller equations cost much more per signature.
+const SIGNATURES_PER_CORE_MIN: usize = 256;
 
 /// A failed set is split into pieces of this size before signatures are verified individually. This limits the cost of
 /// an invalid signature to a few times that of a valid one.
@@ -66,31 +71,28 @@ fn response(signature: &[u8; 64]) -> Option<Scalar> {
 
 /// Verifies signatures and caches the senders' decompressed keys. Each verifying thread has its own instance.
 pub(super) struct SignatureChecker {
-    keys: Generations<[u8; 32], EdwardsPoint>,
+    keys: Mutex<Generations<[u8; 32], EdwardsPoint>>,
 }
 
 impl Default for SignatureChecker {
     fn default() -> Self {
-        Self { keys: Generations::new(KEYS_MAX) }
+        Self { keys: Mutex::new(Generations::new(KEYS_MAX)) }
     }
 }
 
 impl SignatureChecker {
     /// True if all signatures are valid.
-    pub(super) fn all_valid<'i, 'a: 'i>(&mut self, items: impl Iterator<Item = &'i Item<'a>> + Clone) -> bool {
+    pub(super) fn all_valid<'i, 'a: 'i>(&self, items: impl Iterator<Item = &'i Item<'a>>) -> bool {
         // Without randomness the equation could be forged, so fall back to verifying each signature individually.
-        match Coefficients::new() {
+        let check = |items: &[&Item<'_>]| match Coefficients::new() {
             Some(coefficients) => self.equation_holds(items, coefficients),
-            None => items.into_iter().all(is_valid),
-        }
+            None => items.iter().copied().all(is_valid),
+        };
+        !parallel::map_pieces(&items.collect::<Vec<_>>(), SIGNATURES_PER_CORE_MIN, check).contains(&false)
     }
 
-    fn equation_holds<'i, 'a: 'i>(
-        &mut self,
-        items: impl Iterator<Item = &'i Item<'a>>,
-        mut coefficients: Coefficients,
-    ) -> bool {
-        let capacity = 2 * items.size_hint().0 + 1;
+    fn equation_holds(&self, items: &[&Item<'_>], mut coefficients: Coefficients) -> bool {
+        let capacity = 2 * items.len() + 1;
         let (mut scalars, mut points) = (Vec::with_capacity(capacity), Vec::with_capacity(capacity));
         let mut senders: HashMap<[u8; 32], usize> = HashMap::with_capacity(capacity / 2);
         let mut base = Scalar::ZERO;
@@ -121,17 +123,18 @@ impl SignatureChecker {
         EdwardsPoint::vartime_multiscalar_mul(&scalars, &points).mul_by_cofactor().is_identity()
     }
 
-    fn key(&mut self, bytes: &[u8; 32]) -> Option<EdwardsPoint> {
-        if let Some(known) = self.keys.get(bytes) {
+    fn key(&self, bytes: &[u8; 32]) -> Option<EdwardsPoint> {
+        let keys = || self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = keys().get(bytes) {
             return Some(known);
         }
         let key = CompressedEdwardsY(*bytes).decompress()?;
-        self.keys.put(*bytes, key);
+        keys().put(*bytes, key);
         Some(key)
     }
 
     /// Indices of the invalid signatures, ascending.
-    pub(super) fn find_invalid(&mut self, items: &[Item<'_>]) -> Vec<usize> {
+    pub(super) fn find_invalid(&self, items: &[Item<'_>]) -> Vec<usize> {
         let mut invalid = Vec::new();
         for (group_index, group) in items.chunks(SIGNATURES_AT_ONCE_MAX).enumerate() {
             if self.all_valid(group.iter()) {

@@ -31,7 +31,7 @@ fn item(bytes: &[u8]) -> Item<'_> {
 /// Asserts that batch verification, alone and with a valid signature, agrees with zebra on this signature.
 fn assert_agreement(bytes: &[u8]) -> bool {
     let good = transaction(200, 0);
-    let mut checker = SignatureChecker::default();
+    let checker = SignatureChecker::default();
     let expected = is_valid(&item(bytes));
     for _ in 0..2 {
         // The second time with the key from the cache.

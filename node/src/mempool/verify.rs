@@ -69,7 +69,7 @@ impl PayloadVerifier {
     /// Verifies payloads, each under the protocol of its batch's epoch, and returns the results in the same order. Up
     /// to 4,096 signatures are verified at once across payloads, and the payloads are bisected when a check fails (D5).
     /// Call it on a verification thread, once per payload. Payloads that this node packed were verified at admission.
-    pub fn verify(&mut self, payloads: &[(Bytes, Protocol)]) -> Vec<Result<(), PayloadError>> {
+    pub fn verify(&self, payloads: &[(Bytes, Protocol)]) -> Vec<Result<(), PayloadError>> {
         let mut results = Vec::with_capacity(payloads.len());
         let mut items = Vec::new();
         let mut queue: Vec<(usize, Range<usize>)> = Vec::new();
@@ -97,12 +97,7 @@ impl PayloadVerifier {
     }
 
     /// Marks the payloads of `group` that hold an invalid signature.
-    fn bisect(
-        &mut self,
-        group: &[(usize, Range<usize>)],
-        items: &[Item<'_>],
-        results: &mut [Result<(), PayloadError>],
-    ) {
+    fn bisect(&self, group: &[(usize, Range<usize>)], items: &[Item<'_>], results: &mut [Result<(), PayloadError>]) {
         if let [(payload, range)] = group {
             let invalid = items.get(range.clone()).map(|items| self.signatures.find_invalid(items)).unwrap_or_default();
             if let (Some(index), Some(result)) = (invalid.first(), results.get_mut(*payload)) {

@@ -1,4 +1,4 @@
-//! In-memory accounts: a bounded cache over the database, and the changes that are not committed yet.
+//! Reads and writes the accounts of a block, and holds the changes that are not committed yet.
 
 use ahash::{HashMap, HashSet};
 use bizra_ledger::{Account, BlockAccounts, Domain, EntryKey, Touched};
@@ -7,37 +7,6 @@ use bizra_transaction::{Address, TransactionId};
 use super::history::{Change, Value};
 use super::record::corrupt;
 use crate::storage::{Database, Family, StorageError, Writes};
-
-/// Maximum number of cached accounts, about 64 bytes each. Bounds the memory that an attacker can pin by touching many
-/// accounts.
-const CACHED_ACCOUNTS_MAX: usize = 262_144;
-
-/// Accounts as of the last executed block, in two generations. When the young generation reaches half of the limit, it
-/// replaces the old one, which evicts the accounts that were not used in the meantime.
-pub(super) struct AccountCache {
-    young: HashMap<Address, Account>,
-    old: HashMap<Address, Account>,
-    generation_max: usize,
-}
-
-impl Default for AccountCache {
-    fn default() -> Self {
-        Self { young: HashMap::default(), old: HashMap::default(), generation_max: CACHED_ACCOUNTS_MAX / 2 }
-    }
-}
-
-impl AccountCache {
-    fn get(&self, address: &Address) -> Option<Account> {
-        self.young.get(address).or_else(|| self.old.get(address)).copied()
-    }
-
-    fn put(&mut self, address: Address, account: Account) {
-        if self.young.len() >= self.generation_max {
-            self.old = std::mem::take(&mut self.young);
-        }
-        self.young.insert(address, account);
-    }
-}
 
 /// Effects of executed blocks that are not in the database yet: a turn may execute several blocks before its writes are
 /// committed. Reads must see them, or the outcome would depend on how a node happens to group its commits.
@@ -69,10 +38,9 @@ impl Unwritten {
 pub(super) fn load(
     accounts: &mut BlockAccounts,
     unwritten: &Unwritten,
-    cache: &AccountCache,
     database: &Database,
 ) -> Result<(), StorageError> {
-    let known = |address: &Address| unwritten.accounts.get(address).copied().or_else(|| cache.get(address));
+    let known = |address: &Address| unwritten.accounts.get(address).copied();
     accounts.load(known, |addresses| {
         let values = database.get_many(Family::Accounts, addresses.iter().map(|address| address.0.as_slice()))?;
         let decode = |value: Option<Vec<u8>>| value.map_or(Ok(Account::default()), |bytes| Account::decode(&bytes));
@@ -109,30 +77,8 @@ pub(super) fn write(
     Ok(())
 }
 
-/// Caches all accounts of the block, and records the changed ones as unwritten.
-pub(super) fn remember(accounts: &BlockAccounts, unwritten: &mut Unwritten, cache: &mut AccountCache) {
-    for touched in accounts.touched() {
-        cache.put(touched.address, touched.account);
-        if touched.changed() {
-            unwritten.accounts.insert(touched.address, touched.account);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_cache_evicts_the_least_recently_used_and_stays_bounded() {
-        let mut cache = AccountCache { generation_max: 2, ..AccountCache::default() };
-        for number in 0..100_u8 {
-            cache.put(Address([number; 32]), Account { balance: u64::from(number), nonce: 0 });
-            cache.put(Address([255; 32]), Account { balance: 7, nonce: 0 });
-            assert!(cache.young.len() + cache.old.len() <= 4);
-        }
-        assert_eq!(cache.get(&Address([255; 32])), Some(Account { balance: 7, nonce: 0 }));
-        assert_eq!(cache.get(&Address([99; 32])), Some(Account { balance: 99, nonce: 0 }));
-        assert_eq!(cache.get(&Address([0; 32])), None);
-    }
+/// Records the changed accounts as unwritten.
+pub(super) fn remember(accounts: &BlockAccounts, unwritten: &mut Unwritten) {
+    let changed = accounts.touched().iter().filter(|touched| touched.changed());
+    unwritten.accounts.extend(changed.map(|touched| (touched.address, touched.account)));
 }

@@ -109,7 +109,11 @@ pub(super) fn write_history(
     checkpoint: u64,
     changes: &mut [Change],
 ) -> Result<(), StorageError> {
-    changes.sort_unstable_by_key(|change| (change.key, change.height));
+    // Numbers compare much faster than keys, and the first bytes nearly always differ.
+    let prefix = |change: &Change| change.key.0.first_chunk().map(|bytes| u64::from_be_bytes(*bytes));
+    changes.sort_unstable_by(|one, other| {
+        prefix(one).cmp(&prefix(other)).then_with(|| (&one.key, one.height).cmp(&(&other.key, other.height)))
+    });
     let mut run = Run::default();
     for group in changes.chunk_by(|first, second| first.key == second.key) {
         let Some(Change { key, .. }) = group.first() else { continue };
@@ -156,6 +160,9 @@ pub(super) fn value_at(
     height: u64,
     executed: u64,
 ) -> Result<Option<Value>, StorageError> {
+    if height >= executed {
+        return Ok(None);
+    }
     for item in database.history_of(&key.0, checkpoint_of(height.saturating_add(1)))? {
         let (found, value) = item?;
         let changes = decode_history(split_history_key(&found)?.1, &value)?;

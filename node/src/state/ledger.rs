@@ -17,7 +17,7 @@ use bizra_simplex::types::{Digest, Height};
 use bizra_simplex::{Checkpoint, Rules};
 use bizra_transaction::{ChainId, TransactionId};
 
-use super::accounts::{self, AccountCache, Unwritten};
+use super::accounts::{self, Unwritten};
 use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, summary_key};
 use super::history::{Change, encode_log, log_key};
 use super::metrics::LedgerMetrics;
@@ -62,7 +62,6 @@ pub struct Ledger {
     pub(super) database: Database,
     metrics: LedgerMetrics,
     genesis_hash: Digest,
-    pub(super) cache: AccountCache,
     pub(super) unwritten: Unwritten,
     pub(super) entries: StateEntries,
     pub(super) state: State,
@@ -88,7 +87,6 @@ struct BlockState<'a> {
     entries: &'a mut StateEntries,
     database: &'a Database,
     unwritten: &'a Unwritten,
-    cache: &'a AccountCache,
     old_failures: bool,
     /// Stored receipts of the block's transactions, in block order. Empty if they are not needed.
     receipts: Vec<Option<Vec<u8>>>,
@@ -102,7 +100,7 @@ impl bizra_ledger::State for BlockState<'_> {
     }
 
     fn load(&mut self, accounts: &mut BlockAccounts) -> Result<(), StorageError> {
-        accounts::load(accounts, self.unwritten, self.cache, self.database)
+        accounts::load(accounts, self.unwritten, self.database)
     }
 
     fn count_accounts(&mut self) -> Result<u64, StorageError> {
@@ -148,7 +146,6 @@ impl Ledger {
             database,
             metrics,
             genesis_hash,
-            cache: AccountCache::default(),
             unwritten: Unwritten::default(),
             state,
             registry,
@@ -249,7 +246,6 @@ impl Ledger {
             entries: &mut self.entries,
             database: &self.database,
             unwritten: &self.unwritten,
-            cache: &self.cache,
             old_failures: self.old_failures,
             receipts: Vec::new(),
         };
@@ -300,7 +296,7 @@ impl Ledger {
         self.entries.write(writes, height, &mut self.changes)?;
         let log = self.changes.get(first_change..).unwrap_or_default();
         self.unsealed.note(log);
-        accounts::remember(&accounts, &mut self.unwritten, &mut self.cache);
+        accounts::remember(&accounts, &mut self.unwritten);
         let hash = block.digest();
         let summary = BlockSummary::of(hash, &receipts);
         self.leaves.push(BlockSummary::leaf(height, summary.transactions_root, summary.receipts_root));

@@ -17,7 +17,11 @@ use super::history::{Change, Value, log_key, read_log, write_history};
 use super::ledger::Ledger;
 use super::record::{LATTICE_KEY, STATE_KEY, State};
 use super::state_entries;
+use crate::parallel;
 use crate::storage::{Database, Family, StorageError, Writes};
+
+/// Minimum entries that one core hashes.
+const ENTRIES_PER_CORE_MIN: usize = 1_024;
 
 /// The lattice hash over all entries, partially updated between two checkpoints.
 ///
@@ -32,11 +36,24 @@ pub(super) struct Unsealed {
 impl Unsealed {
     /// Records changes since the checkpoint, in height order.
     pub(super) fn note(&mut self, changes: &[Change]) {
-        for Change { key, old, .. } in changes {
-            if self.changed.insert(*key) {
-                old.bytes().into_iter().for_each(|bytes| self.lattice.remove(key, bytes));
-            }
+        let first: Vec<&Change> = changes.iter().filter(|change| self.changed.insert(change.key)).collect();
+        update(&mut self.lattice, &first, |sum, Change { key, old, .. }| {
+            old.bytes().into_iter().for_each(|bytes| sum.remove(key, bytes));
+        });
+    }
+}
+
+/// Applies `change` to the hash for each entry, on several cores if there are many.
+fn update<T: Sync>(lattice: &mut LtHash, entries: &[T], change: impl Fn(&mut LtHash, &T) + Sync) {
+    let sum_of = |entries: &[T]| {
+        let mut sum = LtHash::default();
+        for entry in entries {
+            change(&mut sum, entry);
         }
+        sum
+    };
+    for sum in parallel::map_pieces(entries, ENTRIES_PER_CORE_MIN, sum_of) {
+        lattice.merge(&sum);
     }
 }
 
@@ -113,15 +130,17 @@ impl Ledger {
         let mut accounts = BlockAccounts::default();
         let slot_of = |key: &EntryKey| key.account().map(|address| accounts.mention(address));
         let slots: Vec<_> = self.unsealed.changed.iter().map(slot_of).collect();
-        accounts::load(&mut accounts, &self.unwritten, &self.cache, &self.database)?;
-        let mut lattice = self.unsealed.lattice.clone();
+        accounts::load(&mut accounts, &self.unwritten, &self.database)?;
+        let mut entries = Vec::with_capacity(slots.len());
         for (key, slot) in self.unsealed.changed.iter().zip(slots) {
             let now = match slot {
                 Some(slot) => Value::account(accounts.get(slot)),
                 None => Value::entry(self.entries.get(key)?),
             };
-            now.bytes().into_iter().for_each(|bytes| lattice.add(key, bytes));
+            entries.push((key, now));
         }
+        let mut lattice = self.unsealed.lattice.clone();
+        update(&mut lattice, &entries, |sum, (key, now)| now.bytes().into_iter().for_each(|bytes| sum.add(key, bytes)));
         Ok(lattice)
     }
 

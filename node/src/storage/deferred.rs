@@ -10,6 +10,7 @@ use ahash::HashMap;
 use smallvec::SmallVec;
 
 use super::Family;
+use super::account_cache::AccountCache;
 use super::recent::{Key as Id, Value as Receipt};
 
 /// A key or a value. Account keys and values fit without an allocation.
@@ -26,13 +27,15 @@ pub(super) type Known = (Box<[u8]>, Option<Box<[u8]>>);
 pub(super) struct Deferred {
     families: [HashMap<Slice, Option<Slice>>; Family::ALL.len()],
     receipts: HashMap<Id, Receipt>,
+    /// It shares the lock of the effects, so that readers see both change at once.
+    accounts: AccountCache,
 }
 
 /// The result of looking up a key in the deferred effects.
 pub(super) enum Found<'a> {
-    /// The deferred value, or `None` if the key was deleted.
+    /// The deferred or cached value, or `None` if the key was deleted.
     Here(Option<&'a [u8]>),
-    /// The key has no deferred update, so read the database.
+    /// The key is not in memory, so read the database.
     NotDeferred,
 }
 
@@ -41,6 +44,7 @@ impl Deferred {
     pub(super) fn get(&self, family: Family, key: &[u8]) -> Found<'_> {
         let found = match family {
             Family::Transactions => self.receipts.get(key).map(|receipt| Some(receipt.as_slice())),
+            Family::Accounts if let Some(account) = self.accounts.get(key) => Some(Some(account)),
             family => self.families[family as usize].get(key).map(Option::as_deref),
         };
         found.map_or(Found::NotDeferred, Found::Here)
@@ -59,10 +63,18 @@ impl Deferred {
 
     /// Adds a turn's effects.
     pub(super) fn extend(&mut self, updates: Vec<Update>, receipts: Vec<(Id, Receipt)>) {
+        self.cache(&updates);
         for (family, key, value) in updates {
             self.families[family as usize].insert(key, value);
         }
         self.receipts.extend(receipts);
+    }
+
+    /// Passes the updates of accounts to their cache.
+    pub(super) fn cache(&mut self, updates: &[Update]) {
+        for (_, key, value) in updates.iter().filter(|(family, ..)| *family == Family::Accounts) {
+            self.accounts.update(key, value.as_deref());
+        }
     }
 
     /// Removes and returns the receipts.
@@ -71,8 +83,8 @@ impl Deferred {
     }
 
     /// Removes and returns the updates of a family other than `Transactions`.
-    pub(super) fn take(&mut self, family: Family) -> impl Iterator<Item = (Slice, Option<Slice>)> {
-        drain(&mut self.families[family as usize])
+    pub(super) fn take(&mut self, family: Family) -> impl Iterator<Item = Update> {
+        drain(&mut self.families[family as usize]).map(move |(key, value)| (family, key, value))
     }
 }
 

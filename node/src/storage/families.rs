@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 
 use rocksdb::compaction_filter::Decision;
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, DBCompactionStyle, DBCompressionType, MemtableFactory, Options,
-    SliceTransform, UniversalCompactOptions,
+    BlockBasedIndexType, BlockBasedOptions, Cache, DBCompactionStyle, DBCompressionType, Options,
+    UniversalCompactOptions,
 };
 
 use super::{Horizons, Space};
@@ -89,6 +89,10 @@ impl Family {
     /// The RocksDB options of the family.
     pub(super) fn options(self, cache: &Cache, horizons: Arc<Horizons>, space: Space) -> Options {
         let mut options = Options::default();
+        if self == Self::Accounts {
+            // This only affects speed, and a test checks that RocksDB accepts it.
+            options = options.get_options_from_string(SORTED_INSERTS).unwrap_or(options);
+        }
         options.set_compression_type(COMPRESSION);
         options.set_write_buffer_size(32 << 20);
         // Writes, and so votes, do not wait for a flush.
@@ -122,10 +126,9 @@ impl Family {
         }
         match self {
             Self::Accounts => {
-                // Keys are public keys, written in random order, several per transaction. A hash table inserts them at
-                // a quarter of the cost of a skip list. They are sorted when the buffer is flushed.
-                options.set_prefix_extractor(SliceTransform::create_fixed_prefix(HASHED_BYTES));
-                options.set_memtable_factory(MemtableFactory::HashLinkList { bucket_count: HASH_BUCKETS });
+                // Only accounts that the cache lacks are read, and those are rarely in a write buffer.
+                options.set_memtable_whole_key_filtering(true);
+                options.set_memtable_prefix_bloom_ratio(0.02);
             }
             Self::Transactions => {
                 options.set_compaction_filter("receipts", move |_, _, value| {
@@ -162,11 +165,8 @@ pub(super) const PRUNED_PERCENT_MAX: i32 = 400;
 /// A size amplification limit that only a family with unlimited retention can reach.
 const NEVER_PERCENT: i32 = 1_000_000;
 
-/// Length of the key prefix that a write buffer hashes. It is enough to distinguish keys.
-const HASHED_BYTES: usize = 8;
-
-/// Buckets of a hashed write buffer: 1 MiB of pointers for some 200,000 entries.
-const HASH_BUCKETS: usize = 1 << 17;
+/// Makes a write buffer search for each key's place from that of the previous key, instead of from the top.
+const SORTED_INSERTS: &str = "memtable_insert_with_hint_prefix_extractor=capped:0";
 
 /// The options that select tables for universal compaction.
 fn merging() -> UniversalCompactOptions {
@@ -222,7 +222,6 @@ mod tests {
             let mut options = Options::default();
             options.create_if_missing(true);
             options.create_missing_column_families(true);
-            options.set_allow_concurrent_memtable_write(false);
             let families =
                 [(family.name(), family.options(&Cache::new_lru_cache(16 << 10), Arc::default(), Space::default()))];
             let database = DB::open_cf_with_opts(&options, folder.path(), families).unwrap();
@@ -237,6 +236,11 @@ mod tests {
                 assert!((1..20_000).contains(&bytes), "a lookup in {family:?} read {bytes} bytes");
             }
         }
+    }
+
+    #[test]
+    fn rocksdb_accepts_the_option_for_sorted_inserts() {
+        Options::default().get_options_from_string(SORTED_INSERTS).unwrap();
     }
 
     #[test]

@@ -14,6 +14,7 @@
 //! | Receipts | `recent` | In one value per checkpoint, until a background thread sorts them into a table |
 //! | History | `runs` | In one value per checkpoint, until a background thread merges it into a table |
 
+mod account_cache;
 mod deferred;
 mod families;
 mod files;
@@ -32,7 +33,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use rocksdb::{Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBRecoveryMode, Options, ReadOptions};
+use rocksdb::{Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBPinnableSlice, DBRecoveryMode, Options, ReadOptions};
 
 pub(crate) use bizra_ledger::Fields;
 pub use bizra_ledger::StorageError;
@@ -61,6 +62,9 @@ const CACHE_BYTES: usize = 64 << 20;
 
 /// Total size of all write buffers. Without a limit, the buffers of rarely written families fill over many minutes.
 const WRITE_BUFFERS_BYTES: usize = 128 << 20;
+
+/// Minimum keys that one core reads from RocksDB.
+const READS_PER_CORE_MIN: usize = 256;
 
 /// Bytes that a flush or compaction writes between incremental syncs.
 const FLUSH_BYTES: u64 = 1 << 20;
@@ -136,7 +140,7 @@ impl Database {
         // RocksDB's text log would otherwise grow until the next restart.
         options.set_max_log_file_size(space.table_bytes() as usize);
         options.set_keep_log_file_num(4);
-        // The driver is the only writer, and hashed write buffers do not support concurrent writes.
+        // Nearly all writes come from the driver, and concurrent writes would ignore the accounts' insert hints.
         options.set_allow_concurrent_memtable_write(false);
         let horizons = Arc::new(Horizons::default());
         let cache = Cache::new_lru_cache(CACHE_BYTES);
@@ -251,10 +255,17 @@ impl Database {
             });
         }
         drop(deferred);
-        let found = self.db.batched_multi_get_cf(self.family(family)?, missing.iter().map(|(_, key)| *key), false);
-        for ((place, key), value) in missing.iter().zip(found) {
-            if let Some(value) = value.map_err(failed)? {
-                values[*place] = self.resolve(family, key, value.to_vec())?;
+        let read = |missing: &[(usize, &[u8])]| -> Result<Vec<_>, StorageError> {
+            let found = self.db.batched_multi_get_cf(self.family(family)?, missing.iter().map(|(_, key)| *key), false);
+            let resolve = |((place, key), value): (&(usize, &[u8]), Result<Option<DBPinnableSlice<'_>>, _>)| {
+                let value = value.map_err(failed)?.map_or(Ok(None), |value| self.resolve(family, key, value.to_vec()));
+                Ok((*place, value?))
+            };
+            missing.iter().zip(found).map(resolve).collect()
+        };
+        for piece in crate::parallel::map_pieces(&missing, READS_PER_CORE_MIN, read) {
+            for (place, value) in piece? {
+                values[place] = value;
             }
         }
         Ok(values)
@@ -267,16 +278,13 @@ impl Database {
         from: &'a [u8],
     ) -> Result<impl Iterator<Item = Result<Entry, StorageError>> + 'a, StorageError> {
         let mode = rocksdb::IteratorMode::From(from, rocksdb::Direction::Forward);
-        // Otherwise a family with hashed write buffers would be iterated in hash order.
-        let mut options = ReadOptions::default();
-        options.set_total_order_seek(true);
         // Hold the lock until the iterator exists, so that no effects move to the database in between.
         let deferred = self.deferred();
         // Entries that are sorted in the meantime appear in both sources.
         let recent = if family == Family::Transactions { self.recent.sorted(from) } else { Vec::new() };
         let runs = (family == Family::History).then(|| Merged::read(&self.db, &self.db.snapshot())).transpose()?;
         let runs = runs.into_iter().flatten().skip_while(move |item| item.as_ref().is_ok_and(|(key, _)| **key < *from));
-        let iterator = self.db.iterator_cf_opt(self.family(family)?, options, mode);
+        let iterator = self.db.iterator_cf(self.family(family)?, mode);
         let written = merge(recent.into_iter().map(Ok).chain(runs), iterator.map(|item| item.map_err(failed)));
         let written = written.map(move |item| {
             let (key, value) = item?;
@@ -313,7 +321,6 @@ impl Database {
         let families = Family::ALL.map(|family| self.family(family)).into_iter();
         for family in families.chain(OWN_FAMILIES.iter().filter_map(|name| self.db.cf_handle(name)).map(Ok)) {
             let mut options = ReadOptions::default();
-            options.set_total_order_seek(true);
             options.set_verify_checksums(true);
             options.fill_cache(false);
             for item in self.db.iterator_cf_opt(family?, options, rocksdb::IteratorMode::Start) {

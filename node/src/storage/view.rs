@@ -17,7 +17,6 @@ const CURSOR_STEPS: u32 = 8;
 /// Options for a single sequential scan, which must not evict the cache entries that queries use.
 fn scan_options() -> ReadOptions {
     let mut options = ReadOptions::default();
-    options.set_total_order_seek(true);
     options.fill_cache(false);
     options
 }

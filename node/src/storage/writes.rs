@@ -36,7 +36,7 @@ impl<'a> Writes<'a> {
     pub fn put(&mut self, family: Family, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
         if family == Family::Transactions {
             self.receipts.push(recent::entry(key, value)?);
-        } else if self.defers(family) {
+        } else if self.collects(family) {
             self.updates.push((family, Slice::from_slice(key), Some(Slice::from_slice(value))));
         } else {
             // An unmerged run would shadow this value. Nodes write history with `put_history`.
@@ -59,7 +59,7 @@ impl<'a> Writes<'a> {
 
     /// Removes a value, if it exists.
     pub fn delete(&mut self, family: Family, key: &[u8]) -> Result<(), StorageError> {
-        if self.defers(family) {
+        if self.collects(family) {
             self.updates.push((family, Slice::from_slice(key), None));
             return Ok(());
         }
@@ -72,12 +72,14 @@ impl<'a> Writes<'a> {
     /// Removes the keys from `from` up to but excluding `to`, at the cost of one delete. Deferred effects are not
     /// removed.
     pub fn delete_range(&mut self, family: Family, from: &[u8], to: &[u8]) -> Result<(), StorageError> {
+        assert_ne!(family, Family::Accounts, "the cache would keep the accounts");
         self.batch.delete_range_cf(self.database.family(family)?, from, to);
         Ok(())
     }
 
-    fn defers(&self, family: Family) -> bool {
-        self.effects != Effects::Now && Family::DEFERRED.contains(&family)
+    /// True if the family's writes wait in `updates`. Those of accounts always do, because the cache needs them.
+    fn collects(&self, family: Family) -> bool {
+        family == Family::Accounts || (self.effects != Effects::Now && Family::DEFERRED.contains(&family))
     }
 
     /// Commits the deferred effects of all executed blocks together with these writes.
@@ -100,7 +102,13 @@ impl<'a> Writes<'a> {
     fn commit(self, sync: bool) -> Result<(), StorageError> {
         let Self { database, mut batch, receipts, updates, effects } = self;
         match effects {
-            Effects::Now => write(database, batch, &receipts, sync)?,
+            Effects::Now if updates.is_empty() => write(database, batch, &receipts, sync)?,
+            Effects::Now => {
+                append(database, &mut batch, &updates)?;
+                let mut deferred = database.deferred_mut();
+                write(database, batch, &receipts, sync)?;
+                deferred.cache(&updates);
+            }
             Effects::Deferred => {
                 // Write the blocks and bodies before exposing the effects that derive from them.
                 write(database, batch, &[], sync)?;
@@ -115,11 +123,7 @@ impl<'a> Writes<'a> {
                 let mut deferred = database.deferred_mut();
                 deferred.extend(updates, receipts);
                 for family in Family::DEFERRED {
-                    let handle = database.family(family)?;
-                    deferred.take(family).for_each(|(key, value)| match value {
-                        Some(value) => batch.put_cf(handle, key, value),
-                        None => batch.delete_cf(handle, key),
-                    });
+                    append(database, &mut batch, &deferred.take(family).collect::<Vec<_>>())?;
                 }
                 write(database, batch, &deferred.take_receipts(), false)?;
                 drop(deferred);
@@ -131,6 +135,23 @@ impl<'a> Writes<'a> {
         database.runs.merge_when_full(&database.db)?;
         database.recent.sort_when_full(&database.db)
     }
+}
+
+/// Adds updates of one family to a batch. RocksDB inserts ascending keys much faster, so they are sorted by their first
+/// bytes. Updates of the same key keep their order.
+fn append(database: &Database, batch: &mut WriteBatch, updates: &[Update]) -> Result<(), StorageError> {
+    let Some((family, ..)) = updates.first() else { return Ok(()) };
+    let handle = database.family(*family)?;
+    let prefix = |(_, key, _): &Update| key.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
+    let mut order: Vec<(u64, usize)> = updates.iter().map(prefix).zip(0..).collect();
+    order.sort_unstable();
+    for (_, index) in order {
+        match &updates[index] {
+            (_, key, Some(value)) => batch.put_cf(handle, key, value),
+            (_, key, None) => batch.delete_cf(handle, key),
+        }
+    }
+    Ok(())
 }
 
 fn write(database: &Database, batch: WriteBatch, receipts: &[(Id, Receipt)], sync: bool) -> Result<(), StorageError> {

@@ -41,29 +41,24 @@ pub fn measure() -> Result<CheckCost, String> {
     let payloads = payloads.ok_or("a payload is empty")?;
     let signed: Vec<_> = keys.iter().map(|key| (VerificationKeyBytes::from(key), key.sign(&[0; 213]))).collect();
 
-    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    let costs: Vec<Option<CheckCost>> = std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..cores).map(|_| scope.spawn(|| measure_here(chain, &payloads, &signed))).collect();
-        threads.into_iter().map(|thread| thread.join().ok().flatten()).collect()
-    });
-    let costs: Option<Vec<CheckCost>> = costs.into_iter().collect();
-    let costs = costs.ok_or("a valid signature was rejected")?;
-    let mean = |cost: fn(&CheckCost) -> f64| costs.iter().map(cost).sum::<f64>() / costs.len() as f64;
-    Ok(CheckCost { node: mean(|cost| cost.node), zebra: mean(|cost| cost.zebra) })
+    let verifier = PayloadVerifier::new(chain);
+    let check_payloads = || verifier.verify(&payloads).iter().all(Result::is_ok);
+    // The first pass warms the verifier's key cache.
+    on_all_cores(check_payloads)?;
+    let (node, zebra) = (on_all_cores(check_payloads)?, on_all_cores(|| signed.chunks(BATCH).all(check))?);
+    Ok(CheckCost { node: node / signed.len() as f64, zebra: zebra / signed.len() as f64 })
 }
 
-fn measure_here(
-    chain: ChainId,
-    payloads: &[(Bytes, Protocol)],
-    signed: &[(VerificationKeyBytes, Signature)],
-) -> Option<CheckCost> {
-    let mut verifier = PayloadVerifier::new(chain);
-    let mut check = || verifier.verify(payloads).iter().all(Result::is_ok);
-    // The first pass warms the verifier's key cache.
-    let (warm, (valid, node)) = (check(), timed(&mut check));
-    let (zebra_valid, zebra) = timed(|| signed.chunks(BATCH).all(self::check));
-    let count = signed.len() as f64;
-    (warm && valid && zebra_valid).then_some(CheckCost { node: node / count, zebra: zebra / count })
+/// Runs `check` once on each core, and returns its mean CPU time in microseconds, including the threads that it starts.
+fn on_all_cores(check: impl Fn() -> bool + Sync) -> Result<f64, String> {
+    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+    let (is_valid, time) = timed(ClockId::ProcessCPUTime, || {
+        std::thread::scope(|scope| {
+            let threads: Vec<_> = (0..cores).map(|_| scope.spawn(&check)).collect();
+            threads.into_iter().all(|thread| thread.join().unwrap_or(false))
+        })
+    });
+    is_valid.then_some(time / cores as f64).ok_or_else(|| "a valid signature was rejected".to_owned())
 }
 
 /// The number of signatures in one [`Pace`] measurement, which takes one or two milliseconds.
@@ -81,7 +76,7 @@ impl Default for Pace {
 impl Pace {
     /// Returns the current CPU time of one signature check, in microseconds.
     pub fn measure(&self) -> f64 {
-        timed(|| check(&self.0)).1 / self.0.len() as f64
+        timed(ClockId::ThreadCPUTime, || check(&self.0)).1 / self.0.len() as f64
     }
 }
 
@@ -94,10 +89,10 @@ fn check(signed: &[(VerificationKeyBytes, Signature)]) -> bool {
     verifier.verify(UnwrapErr(SysRng)).is_ok()
 }
 
-/// Runs `work` and returns its result and the thread's CPU time in microseconds.
-fn timed<T>(work: impl FnOnce() -> T) -> (T, f64) {
+/// Runs `work` and returns its result and its CPU time in microseconds.
+fn timed<T>(clock: ClockId, work: impl FnOnce() -> T) -> (T, f64) {
     let cpu = || {
-        let time = clock_gettime(ClockId::ThreadCPUTime);
+        let time = clock_gettime(clock);
         time.tv_sec as f64 * 1e6 + time.tv_nsec as f64 / 1e3
     };
     let start = cpu();
