@@ -24,7 +24,7 @@ use children::{Load, Nodes};
 use layout::Layout;
 
 /// Time allowed for all nodes to become ready.
-const READY_TIMEOUT: Duration = Duration::from_mins(1);
+const READY_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// Run a whole network of validators on this machine.
 #[derive(Args, Clone, Debug)]
@@ -45,7 +45,7 @@ pub struct Devnet {
     #[arg(long, value_name = "COUNT")]
     pub rate: Option<NonZeroU32>,
     /// Number of funded accounts in the genesis of a new devnet. They are the first accounts that `load` uses.
-    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub accounts: u32,
     /// Blocks per epoch in a new devnet: a multiple of 16 between 32 and 1048576.
     #[arg(long, value_name = "COUNT", default_value_t = Parameters::default().epoch_blocks)]

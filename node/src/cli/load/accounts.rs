@@ -7,12 +7,15 @@ use clap::Args;
 use ed25519_zebra::SigningKey;
 use sha2::{Digest as _, Sha256};
 
+use super::parallel;
 use crate::cli::output::{self, JsonArgs};
 use crate::cli::owner_key;
 use crate::cli::termination::CliError;
 
 /// Default seed of the account keys.
 pub(super) const DEFAULT_SEED: &str = "bizra";
+
+const ACCOUNTS_PER_REPORT: usize = 100_000;
 
 const KEY_DOMAIN: &[u8] = b"bizra/v1/load-account\0";
 
@@ -54,7 +57,20 @@ pub(super) fn derive(seed: &str, count: u32) -> Vec<SigningKey> {
         let hash = Sha256::new().chain_update(KEY_DOMAIN).chain_update(index.to_be_bytes()).chain_update(seed);
         SigningKey::from(<[u8; 32]>::from(hash.finalize()))
     };
-    (0..count).map(key).collect()
+    let mut keys = Vec::new();
+    for first in (0..count).step_by(ACCOUNTS_PER_REPORT) {
+        let indexes: Vec<u32> = (first..count).take(ACCOUNTS_PER_REPORT).collect();
+        keys.extend(parallel::filter_map(&indexes, |index| Some(key(*index))));
+        report("derived the keys of", keys.len(), count as usize);
+    }
+    keys
+}
+
+/// Prints the progress of a step that handles many accounts.
+pub(super) fn report(action: &str, done: usize, total: usize) {
+    if done.is_multiple_of(ACCOUNTS_PER_REPORT) {
+        output::progress(format_args!("{action} {done} of {total} accounts"));
+    }
 }
 
 #[cfg(test)]

@@ -4,25 +4,31 @@ use std::path::Path;
 use std::time::Duration;
 
 use bizra_client::Client;
-use bizra_proto::v1::{GetAccountResponse, GetChainResponse};
+use bizra_proto::v1::accounts_client::AccountsClient;
+use bizra_proto::v1::{AccountState, GetAccountsRequest, GetChainResponse};
 use bizra_transaction::Transfer;
 use ed25519_zebra::SigningKey;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 
+use super::accounts::report;
 use super::plan::Scheduled;
 use super::stream as submission;
+use crate::api::ADDRESSES_MAX;
 use crate::cli::output::progress;
 use crate::cli::owner_key;
 use crate::cli::owner_key::OwnerKey;
 use crate::cli::termination::CliError;
 
-/// Account reads in flight at a time.
-const READS_AT_ONCE: usize = 64;
+/// Groups of accounts that are read at a time.
+const GROUPS_AT_ONCE: usize = 4;
+/// Calls in flight for a group whose accounts must be read individually.
+const READS_PER_GROUP: usize = 16;
 /// Funding transfers sent before waiting for their receipts, which keeps the sponsor's nonces in order.
 const TRANSFERS_AT_ONCE: usize = 500;
 const EXPIRY_BLOCKS: u64 = 100_000;
-const RECEIPT_TIMEOUT: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Ensures that each account holds at least `needed`, and returns the accounts' nonces.
 pub(super) async fn prepare(
@@ -51,17 +57,33 @@ pub(super) async fn prepare(
     Ok(accounts.into_iter().map(|account| account.nonce).collect())
 }
 
-async fn read_accounts(client: &Client, keys: &[SigningKey]) -> Result<Vec<GetAccountResponse>, CliError> {
-    let addresses: Vec<_> = keys.iter().map(owner_key::address).collect();
-    let reads = addresses.into_iter().map(|address| client.account(address));
-    Ok(stream::iter(reads.collect::<Vec<_>>()).buffered(READS_AT_ONCE).try_collect().await?)
+async fn read_accounts(client: &Client, keys: &[SigningKey]) -> Result<Vec<AccountState>, CliError> {
+    let reads: Vec<_> = keys.chunks(ADDRESSES_MAX).map(|keys| read_group(client, keys)).collect();
+    let (mut groups, mut accounts) = (stream::iter(reads).buffered(GROUPS_AT_ONCE), Vec::with_capacity(keys.len()));
+    while let Some(group) = groups.try_next().await? {
+        accounts.extend(group);
+        report("read", accounts.len(), keys.len());
+    }
+    Ok(accounts)
+}
+
+async fn read_group(client: &Client, keys: &[SigningKey]) -> Result<Vec<AccountState>, CliError> {
+    let addresses = keys.iter().map(|key| owner_key::address(key).0.to_vec()).collect();
+    let mut service = AccountsClient::new(client.channel());
+    if let Ok(Ok(response)) = timeout(RESPONSE_TIMEOUT, service.get_accounts(GetAccountsRequest { addresses })).await {
+        return Ok(response.into_inner().accounts);
+    }
+    // Older nodes lack that service, and a proxy may not route it. These calls report any other cause.
+    let reads: Vec<_> = keys.iter().map(|key| client.account(owner_key::address(key))).collect();
+    let accounts = stream::iter(reads).buffered(READS_PER_GROUP);
+    Ok(accounts.map_ok(|account| AccountState { balance: account.balance, nonce: account.nonce }).try_collect().await?)
 }
 
 async fn fund(
     client: &Client,
     chain: &GetChainResponse,
     sponsor: &SigningKey,
-    underfunded: &[(&SigningKey, &GetAccountResponse)],
+    underfunded: &[(&SigningKey, &AccountState)],
     needed: u64,
 ) -> Result<(), CliError> {
     let id = Client::chain_id(chain)?;
@@ -82,7 +104,7 @@ async fn fund(
         // The channel has capacity for this one message.
         let _ = sender.try_send(transfers);
         drop(sender);
-        let outcome = submission::run(client.channel(), schedule, tokio::time::Instant::now(), RECEIPT_TIMEOUT).await;
+        let outcome = submission::run(client.channel(), schedule, tokio::time::Instant::now(), RESPONSE_TIMEOUT).await;
         if outcome.applied < count {
             return Err(CliError::Failed(format!(
                 "only {} of {count} funding transfers were applied: {}",

@@ -6,6 +6,7 @@
 mod accounts;
 mod answers;
 mod funding;
+mod parallel;
 mod plan;
 mod report;
 mod stream;
@@ -25,6 +26,7 @@ use super::termination::CliError;
 use accounts::AccountsArgs;
 pub use accounts::genesis_accounts;
 
+pub use plan::Pattern;
 use plan::{End, Plan, Scheduled, Section};
 use report::Report;
 pub use report::{Latency, Minute, Summary};
@@ -70,6 +72,9 @@ pub struct RunArgs {
     /// Number of sending accounts.
     #[arg(long, value_name = "COUNT", default_value = "1000")]
     pub accounts: NonZeroU32,
+    /// Which accounts pay each other.
+    #[arg(long, value_enum, default_value_t = Pattern::Ring)]
+    pub pattern: Pattern,
     /// Size of each transfer's memo, at most 512. The default gives transfers of 256 bytes.
     #[arg(
         long,
@@ -149,13 +154,14 @@ impl RunArgs {
         };
         let chain = first.chain().await?;
         let keys = accounts::derive(&self.keys_seed, self.accounts.get());
-        let needed = self.transactions().div_ceil(u64::from(self.accounts.get())) * plan::COST;
+        let needed = self.pattern.balance_needed(self.transactions(), self.accounts.get().into());
         let nonces = funding::prepare(&first, &chain, &keys, needed, self.sponsor_key.as_deref()).await?;
 
         progress(format_args!("signing {} transactions", self.transactions()));
         let streams = NonZeroUsize::new(clients.len()).unwrap_or(NonZeroUsize::MIN);
         let end = self.count.map_or(End::Seconds(self.duration.get().into()), |count| End::Count(count.get().into()));
-        let mut plan = Plan::new((Client::chain_id(&chain)?, self.memo_bytes), keys, nonces, (end, rate), streams);
+        let mut plan =
+            Plan::new((Client::chain_id(&chain)?, self.memo_bytes, self.pattern), keys, nonces, (end, rate), streams);
         let section = plan.sign(self.sign_ahead, chain.finalized_height);
 
         progress(format_args!("submitting {} a second to {} nodes", self.rate, clients.len()));
@@ -240,6 +246,11 @@ mod tests {
         assert!(summary.latency_milliseconds.max > 10.0, "{:?}", summary.latency_milliseconds);
         let chain = Client::connect(&node.grpc).await.unwrap().chain().await.unwrap();
         assert_eq!(chain.transactions, 1_000);
+        // Further runs continue at the accounts' nonces, whether they read them in groups or individually.
+        for target in [&node.grpc, &node.ledger_only] {
+            let line = format!("--target {target} --rate 2000 --count 200 --accounts 50 --pattern random");
+            assert_eq!(parse(&line).run.measure().await.unwrap().applied, 200);
+        }
     }
 
     #[tokio::test(flavor = "multi_thread")]

@@ -1,6 +1,7 @@
 //! The schedule of a run: which transaction is sent when, and on which stream. The first section is signed before the
 //! clock starts and each later one during the previous section, so a run can last for days.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -10,12 +11,13 @@ use bizra_transaction::{ChainId, Transfer};
 use bytes::Bytes;
 use ed25519_zebra::SigningKey;
 
+use super::parallel;
 use crate::cli::owner_key;
 
 const AMOUNT: u64 = 1;
 const FEE: u64 = 1;
 /// Cost of one transfer to its sender, in base units.
-pub(super) const COST: u64 = AMOUNT + FEE;
+const COST: u64 = AMOUNT + FEE;
 
 /// Size of a transfer without a memo.
 pub(super) const TRANSFER_BYTES: u32 = 196;
@@ -32,9 +34,36 @@ pub(super) const SECTION_SECONDS: u64 = 10;
 /// Maximum length of the first section, in seconds.
 pub(super) const FIRST_SECONDS_MAX: u64 = 600;
 
-/// Nice value of the signing threads. On a machine shared with nodes, signing must not delay them, since remote clients
-/// would not.
-const SIGNING_NICENESS: i32 = 10;
+/// Which accounts pay each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Pattern {
+    /// The accounts take turns, and each pays the next one.
+    Ring,
+    /// Each transfer has a random sender and a random recipient.
+    Random,
+}
+
+impl Pattern {
+    /// The balance that each account needs for a run.
+    pub(super) fn balance_needed(self, transfers: u64, accounts: u64) -> u64 {
+        let mean = transfers.div_ceil(accounts);
+        let most = match self {
+            Self::Ring => mean,
+            // By Chernoff's bound, an account exceeds this with a probability below 10^-27.
+            Self::Random => mean.saturating_mul(2).saturating_add(64),
+        };
+        most.saturating_mul(COST)
+    }
+
+    /// The sender and the recipient of a transfer.
+    fn parties(self, transfer: u64, accounts: usize, random: &RandomState) -> [usize; 2] {
+        let number = |party: u64| match self {
+            Self::Ring => transfer + party,
+            Self::Random => random.hash_one((transfer, party)),
+        };
+        [0, 1].map(|party| (number(party) % accounts.max(1) as u64) as usize)
+    }
+}
 
 /// A transaction and its due time, relative to the start of the run.
 #[derive(Clone, Debug)]
@@ -47,7 +76,8 @@ pub(super) struct Scheduled {
 pub(super) struct Plan {
     chain: ChainId,
     memo: Vec<u8>,
-    keys: Arc<[SigningKey]>,
+    pattern: Pattern,
+    keys: Vec<SigningKey>,
     /// The next nonce of each account.
     nonces: Vec<u64>,
     streams: NonZeroUsize,
@@ -74,6 +104,7 @@ pub(super) type Section = Vec<Vec<Scheduled>>;
 /// One transfer of the plan, before it is signed.
 struct Slot {
     account: usize,
+    recipient: usize,
     nonce: u64,
     due: Duration,
 }
@@ -82,7 +113,7 @@ impl Plan {
     /// Creates a plan for accounts with these keys and nonces. `rate` is in transactions per second and may change
     /// between sections.
     pub(super) fn new(
-        (chain, memo_bytes): (ChainId, u16),
+        (chain, memo_bytes, pattern): (ChainId, u16, Pattern),
         keys: Vec<SigningKey>,
         nonces: Vec<u64>,
         (end, rate): (End, Arc<AtomicU32>),
@@ -91,7 +122,8 @@ impl Plan {
         Self {
             chain,
             memo: vec![b'.'; memo_bytes.into()],
-            keys: keys.into(),
+            pattern,
+            keys,
             nonces,
             streams,
             rate,
@@ -125,8 +157,7 @@ impl Plan {
 
     /// Signs the next `seconds` of the schedule, given the chain's height. Returns `None` at the end.
     ///
-    /// Transactions are spaced evenly, and account `i mod accounts` sends transaction `i`. Each account uses one
-    /// stream, so that its nonces arrive in order.
+    /// Transactions are spaced evenly. Each account uses one stream, so that its nonces arrive in order.
     pub(super) fn sign(&mut self, seconds: u64, height: u64) -> Option<Section> {
         let (rate, first, begun) = (self.rate(), self.signed, self.begun);
         let count = self.left().min(seconds * rate);
@@ -136,19 +167,19 @@ impl Plan {
         self.signed += count;
         self.begun += Duration::from_secs(count.div_ceil(rate));
         let mut slots: Vec<Vec<Slot>> = (0..self.streams.get()).map(|_| Vec::new()).collect();
-        let accounts = self.keys.len().min(self.nonces.len());
+        let (accounts, random) = (self.keys.len().min(self.nonces.len()), RandomState::new());
         for index in 0..count {
-            let account = ((first + index) % accounts.max(1) as u64) as usize;
+            let [account, recipient] = self.pattern.parties(first + index, accounts, &random);
             let due = begun + Duration::from_secs_f64(index as f64 / rate as f64);
             if let (Some(nonce), Some(slots)) = (self.nonces.get_mut(account), slots.get_mut(account % self.streams)) {
-                slots.push(Slot { account, nonce: *nonce, due });
+                slots.push(Slot { account, recipient, nonce: *nonce, due });
                 *nonce += 1;
             }
         }
         let (keys, expiry_height) = (&self.keys, height.saturating_add(EXPIRY_BLOCKS));
         let sign = |slot: &Slot| -> Option<Scheduled> {
             let key = keys.get(slot.account)?;
-            let recipient = owner_key::address(keys.get((slot.account + 1) % accounts)?);
+            let recipient = owner_key::address(keys.get(slot.recipient)?);
             let transfer = Transfer {
                 chain: self.chain,
                 nonce: slot.nonce,
@@ -160,24 +191,8 @@ impl Plan {
             };
             transfer.sign(key).ok().map(|bytes| Scheduled { due: slot.due, bytes })
         };
-        Some(slots.iter().map(|slots| sign_all(slots, &sign)).collect())
+        Some(slots.iter().map(|slots| parallel::filter_map(slots, sign)).collect())
     }
-}
-
-/// Signs on all cores. One signature takes 20 µs.
-fn sign_all(slots: &[Slot], sign: &(impl Fn(&Slot) -> Option<Scheduled> + Sync)) -> Vec<Scheduled> {
-    let threads = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-    let piece = slots.len().div_ceil(threads).max(1);
-    std::thread::scope(|scope| {
-        let sign_piece = |piece: &[Slot]| {
-            // If this fails, signing only competes more for the CPU.
-            let _ = rustix::process::nice(SIGNING_NICENESS);
-            piece.iter().filter_map(sign).collect::<Vec<_>>()
-        };
-        let pieces = slots.chunks(piece).map(|piece| scope.spawn(move || sign_piece(piece)));
-        let pieces: Vec<_> = pieces.collect();
-        pieces.into_iter().flat_map(|thread| thread.join().unwrap_or_default()).collect()
-    })
 }
 
 #[cfg(test)]
@@ -193,7 +208,13 @@ mod tests {
         let (chain, keys) = (ChainId::new("demo-1").unwrap(), accounts::derive("test", 3));
         let rate = Arc::new(AtomicU32::new(60));
         let plan = (End::Count(607), Arc::clone(&rate));
-        let mut plan = Plan::new((chain, DEFAULT_MEMO_BYTES), keys, vec![5, 0, 7], plan, NonZeroUsize::new(2).unwrap());
+        let mut plan = Plan::new(
+            (chain, DEFAULT_MEMO_BYTES, Pattern::Ring),
+            keys,
+            vec![5, 0, 7],
+            plan,
+            NonZeroUsize::new(2).unwrap(),
+        );
         // The first ten seconds are one section, and the rest is another.
         assert_eq!(plan.sign(10, 0).unwrap().iter().map(Vec::len).sum::<usize>(), 600);
         rate.store(10, Ordering::Relaxed);
@@ -211,11 +232,25 @@ mod tests {
     }
 
     #[test]
+    fn random_transfers_use_every_pair_of_accounts_within_the_required_balance() {
+        let (mut counts, random) = ([[0; 10]; 10], RandomState::new());
+        for transfer in 0..10_000 {
+            let [sender, recipient] = Pattern::Random.parties(transfer, 10, &random);
+            counts[sender][recipient] += 1;
+        }
+        let balance = Pattern::Random.balance_needed(10_000, 10);
+        assert!(
+            counts.iter().all(|sent| !sent.contains(&0) && sent.iter().sum::<u64>() * COST <= balance),
+            "{counts:?}"
+        );
+    }
+
+    #[test]
     fn a_timed_plan_ends_on_time_when_the_rate_changes() {
         let (chain, keys) = (ChainId::new("demo-1").unwrap(), accounts::derive("test", 1));
         let rate = Arc::new(AtomicU32::new(2));
         let mut plan = Plan::new(
-            (chain, DEFAULT_MEMO_BYTES),
+            (chain, DEFAULT_MEMO_BYTES, Pattern::Ring),
             keys,
             vec![0],
             (End::Seconds(25), Arc::clone(&rate)),
