@@ -75,9 +75,11 @@ impl HostileMember {
         }
         while let Some(event) = events.recv().await {
             if let NetworkEvent::Frame(inbound) = event
-                && let Some((kind, lies)) = member.lies(PeerMessage::decode(inbound.frame)?, &mut votes)
+                && let Some((kind, lies)) = member.lies(&PeerMessage::decode(inbound.frame)?, &mut votes)
             {
-                lies.iter().for_each(|lie| handle.broadcast(lie.encode()));
+                for lie in lies {
+                    handle.broadcast(lie.encode());
+                }
                 report(kind);
             }
         }
@@ -85,9 +87,9 @@ impl HostileMember {
     }
 
     /// The kind and the messages of its reaction to a peer's message.
-    fn lies(&self, message: PeerMessage, votes: &mut u64) -> Option<(&'static str, Vec<PeerMessage>)> {
+    fn lies(&self, message: &PeerMessage, votes: &mut u64) -> Option<(&'static str, Vec<PeerMessage>)> {
         let far = Height(u64::MAX / 2);
-        match message {
+        match *message {
             // The peer is far behind, and the blocks that it lacks are pruned.
             PeerMessage::Status(_) => {
                 let retained = PeerMessage::Retained(Retained { oldest: far, newest: far, is_archive: true });

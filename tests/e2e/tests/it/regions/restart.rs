@@ -25,7 +25,9 @@ async fn the_members_restart_a_chain_that_has_lost_two_clusters() -> Outcome {
         let printed = member.run(&page.survey);
         assert!(!printed.contains("recover draft --genesis"), "one member's draft would omit the others: {printed}");
     }
-    names.iter().for_each(|name| members[0].receive(&format!("bizra-recover-{name}"), name));
+    for name in &names {
+        members[0].receive(&format!("bizra-recover-{name}"), name);
+    }
     members[0].run(&page.draft);
     let shown = members[0].shell.run("bizra-node recover show --document restart.json --genesis genesis.json -o json");
     let hash = &shown.split_once(r#""hash": ""#).unwrap().1[..64];
