@@ -204,9 +204,9 @@ bench-scale: setup ## Simulate finality and traffic for 4 to 100 validators in f
 	@$(BIN)/bizra-sim scale --out target/bench/scale.json
 
 .PHONY: bench
-bench: build-dist ## Benchmark four local validators at RATE=10000 per second and up to saturation (ten minutes; MODE=signed|opaque); JSON in target/bench/
+bench: build-dist ## Benchmark four local validators with ACCOUNTS=1000000 at RATE=10000 per second and up to saturation (20 minutes; MODE=signed|opaque); JSON in target/bench/
 	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
-	@$(DIST)/bizra-bench --node $(DIST)/bizra-node $(if $(RATE),--rate $(RATE)) $(if $(MODE),--mode $(MODE))
+	@$(DIST)/bizra-bench --node $(DIST)/bizra-node --accounts $(or $(ACCOUNTS),1000000) $(if $(RATE),--rate $(RATE)) $(if $(MODE),--mode $(MODE))
 
 .PHONY: bench-state
 bench-state: build-dist ## Measure memory, snapshots, restarts and joins with ACCOUNTS=100000,1000000,10000000 at RATE=1000 (15 GB of disk; FULL=1 joins under load, with default epochs); JSON in target/bench/
@@ -215,12 +215,17 @@ bench-state: build-dist ## Measure memory, snapshots, restarts and joins with AC
 		$(if $(FULL),--epoch-blocks 4096 --join-under-load)
 
 .PHONY: bench-against
-bench-against: build-dist ## Compare this node with the binary OTHER, side by side at RATE=5000 each (five minutes)
+bench-against: build-dist ## Compare this node with the binary OTHER, side by side at RATE=5000 each, with ACCOUNTS=10000 (five minutes)
 	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
-	@$(DIST)/bizra-bench --node $(DIST)/bizra-node --rate $(or $(RATE),5000) --duration 10 --runs 6 against $(OTHER)
+	@$(DIST)/bizra-bench --node $(DIST)/bizra-node --rate $(or $(RATE),5000) $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) --duration 10 --runs 6 against $(OTHER)
+
+.PHONY: bench-cores
+bench-cores: build-dist ## Measure one saturated validator on 1, 2, 4 and more cores, with ACCOUNTS=1000000 and RATE=40000 offered; JSON in target/bench/
+	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
+	@$(DIST)/bizra-bench --node $(DIST)/bizra-node --accounts $(or $(ACCOUNTS),1000000) --rate $(or $(RATE),40000) --duration 5 cores
 
 .PHONY: bench-backup
-bench-backup: build-dist ## Compare the throughput of networks with and without a backup, side by side at saturation (PAIRS=6); JSON in target/bench/
+bench-backup: build-dist ## Compare the throughput of networks with and without a backup, in turns at saturation (PAIRS=6); JSON in target/bench/
 	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
 	@tests/with.sh s3 -- $(DIST)/bizra-bench --node $(DIST)/bizra-node --rate $(or $(RATE),15000) --duration 10 --runs $(or $(PAIRS),6) backup
 
@@ -236,12 +241,12 @@ faults-node: binaries ## Test real validators with KILLS=300 kills, CUTS=100 pow
 		$(if $(RATE),--rate $(RATE)) $(if $(SEED),--seed $(SEED))
 
 .PHONY: soak
-soak: build-dist ## Run a devnet for MINUTES=30 at RATE=n and check for losses and slowdowns; MODE=fit|archive|default|foreign fills file systems of SIZE=1024 MiB instead; JSON in target/soak/
+soak: build-dist ## Run a devnet with ACCOUNTS=1000000 for MINUTES=30 at RATE=n and check for losses and slowdowns; MODE=fit|archive|default|foreign fills file systems of SIZE=1024 MiB instead; JSON in target/soak/
 	@scripts/step.sh build-faults $(BUILD_DIST) --bin bizra-faults
 ifdef MODE
 	@tests/faults/full.sh $(DIST) --mode $(MODE) $(if $(SIZE),--size $(SIZE)) $(if $(RATE),--rate $(RATE))
 else
-	@$(DIST)/bizra-faults soak --node $(DIST)/bizra-node --minutes $(or $(MINUTES),30) $(if $(RATE),--rate $(RATE))
+	@$(DIST)/bizra-faults soak --node $(DIST)/bizra-node --minutes $(or $(MINUTES),30) $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) $(if $(RATE),--rate $(RATE))
 endif
 
 .PHONY: upgrade

@@ -18,7 +18,7 @@ const GRPC: u16 = 1;
 const MONITORING: u16 = 4;
 
 /// Timeout for the validators to become ready.
-const START_TIMEOUT: Duration = Duration::from_mins(1);
+const START_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// A running devnet; stopped when dropped.
 pub(crate) struct Devnet {

@@ -52,14 +52,15 @@ impl Drop for KillOnDrop {
     }
 }
 
-/// Extends the command of the node's binary so that it offers `rate` transactions per second for `seconds`.
+/// Returns the command that offers `rate` transactions per second for `seconds`.
 pub(crate) fn load_command(
-    mut node: Command,
+    binary: &Path,
     targets: impl IntoIterator<Item = String>,
     accounts: u32,
     (rate, seconds): (u32, u32),
 ) -> Command {
-    node.args(["load", "--output", "json", "--rate", &rate.to_string()]);
+    let mut node = Command::new(binary);
+    node.args(["load", "--output", "json", "--pattern", "random", "--rate", &rate.to_string()]);
     node.args(["--duration", &seconds.to_string(), "--accounts", &accounts.to_string()]);
     // Sign in advance, because real clients do not sign on the validators' CPUs.
     node.args(["--sign-ahead", &seconds.min(SIGNED_AHEAD_MAX).to_string()]);
@@ -76,7 +77,7 @@ impl Run {
         rate: u32,
         seconds: u32,
     ) -> Result<Self, BenchError> {
-        let mut command = load_command(Command::new(node), network.targets(), accounts, (rate, seconds));
+        let mut command = load_command(node, network.targets(), accounts, (rate, seconds));
         command.args(["--drain", "15"]);
         Self::of(command, rate, || network.watch())
     }

@@ -8,6 +8,7 @@
 
 mod against;
 mod backup;
+mod cores;
 mod devnet;
 mod load;
 mod nodes;
@@ -114,7 +115,9 @@ enum Action {
         #[arg(value_name = "FILE")]
         other: PathBuf,
     },
-    /// Compare networks with and without a backup, running both at the same time. Set --rate above saturation.
+    /// Measure the throughput of a single validator on 1, 2, 4 and more cores. Set --rate above saturation.
+    Cores,
+    /// Compare networks with and without a backup, in alternating runs. Set --rate above saturation.
     Backup,
     /// Measure the time to restore a chain, and one of a tenth of its size.
     Restore {
@@ -134,6 +137,7 @@ fn main() -> ExitCode {
         Some(Action::Against { other }) => each_mode(&|mode| against::compare(&arguments, mode, other)),
         Some(Action::Peer(peer)) => peer::compare(&arguments, peer),
         Some(Action::Regions(regions)) => regions::compare(&arguments, regions),
+        Some(Action::Cores) => cores::compare(&arguments).map(|()| true),
         Some(Action::Backup) => backup::cost::compare(&arguments).map(|()| true),
         Some(Action::Restore { accounts }) => backup::restore::measure(&arguments, *accounts),
     };

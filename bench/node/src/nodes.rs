@@ -23,10 +23,11 @@ pub(crate) struct Nodes {
 }
 
 impl Nodes {
-    /// Runs `devnet` with these arguments to create the files. `node` is the command of the binary.
-    pub(crate) fn create(mut node: Command, arguments: &[&str]) -> Result<Self, BenchError> {
+    /// Runs `devnet` with these arguments to create the files.
+    pub(crate) fn create(binary: &Path, arguments: &[&str]) -> Result<Self, BenchError> {
         let folder = tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error))?;
         let (base_port, ports) = hundred_ports();
+        let mut node = Command::new(binary);
         node.args(["devnet", "--duration", "1", "--base-port", &base_port.to_string()]).args(arguments);
         output_of(node.arg("--dir").arg(folder.path()))?;
         Ok(Self { processes: Vec::new(), base_port, _ports: ports, folder })

@@ -43,7 +43,7 @@ pub(crate) fn print_run(name: &str, run: &Run) {
 }
 
 /// Returns the minimum and maximum of a value over the runs.
-pub(crate) fn spread(runs: &[Run], figure: impl Fn(&Run) -> f64) -> (f64, f64) {
+pub(crate) fn spread<T>(runs: &[T], figure: impl Fn(&T) -> f64) -> (f64, f64) {
     runs.iter().map(figure).fold((f64::MAX, f64::MIN), |(least, most), value| (least.min(value), most.max(value)))
 }
 

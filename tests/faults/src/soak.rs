@@ -29,17 +29,16 @@ use serde_json::{Value, json};
 use crate::{FaultError, VALIDATORS, write_json};
 
 /// Short enough that pruning, which keeps at least three epochs, starts early.
-const EPOCH_BLOCKS: &str = "256";
+const PRUNED_EPOCH_BLOCKS: &str = "256";
 
 /// Timeout for the devnet to become ready.
-const START_TIMEOUT: Duration = Duration::from_mins(1);
-
-const ACCOUNTS: u32 = 2_000;
+const START_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Maximum rise of a measurement after warm-up, as a percentage of its mean.
 const RISE_PERCENT: f64 = 10.0;
 
-/// Limit for the P99 latency of every minute.
+/// Limits for the latency of every minute.
+const LATENCY_P95_MAX_MILLISECONDS: f64 = 200.0;
 const LATENCY_P99_MAX_MILLISECONDS: f64 = 500.0;
 
 /// Timeout for a node without a database to get in sync.
@@ -78,6 +77,9 @@ pub(crate) struct SoakArgs {
     /// Transfers per second. By default, the rate adapts to the current speed of the machine.
     #[arg(long)]
     rate: Option<u32>,
+    /// Number of accounts, which pay each other at random.
+    #[arg(long, default_value_t = 1_000_000)]
+    accounts: u32,
     /// Number of blocks to keep; at least three epochs are kept. By default, all blocks are kept.
     #[arg(long)]
     keep_blocks: Option<u64>,
@@ -128,8 +130,8 @@ impl Devnet {
     /// Starts it and waits until every validator is ready.
     fn start(arguments: &SoakArgs) -> Result<Self, FaultError> {
         let child = Command::new(&arguments.node)
-            .args(["devnet", "--validators", &VALIDATORS.to_string(), "--accounts", &ACCOUNTS.to_string()])
-            .args(["--epoch-blocks", EPOCH_BLOCKS])
+            .args(["devnet", "--validators", &VALIDATORS.to_string(), "--accounts", &arguments.accounts.to_string()])
+            .args(arguments.keep_blocks.map(|_| format!("--epoch-blocks={PRUNED_EPOCH_BLOCKS}")))
             .args(arguments.keep_blocks.map(|blocks| format!("--keep-blocks={blocks}")))
             .args(["--stop-on-stdin-close", "--base-port", &arguments.base_port.to_string(), "--dir"])
             .arg(&arguments.work)
@@ -262,10 +264,11 @@ impl SoakArgs {
     fn load(&self, ports: &[u16], rate: u32, wanted: &Arc<AtomicU32>) -> Result<Loading, FaultError> {
         let setup = |error: &dyn std::fmt::Display| FaultError::Setup(error.to_string());
         let targets: Vec<String> = ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
-        let (rate, accounts) = (rate.to_string(), ACCOUNTS.to_string());
+        let (rate, accounts) = (rate.to_string(), self.accounts.to_string());
         let (targets, seconds) = (targets.join(","), self.length().as_secs().max(1).to_string());
         let line = ["load", "--target", &targets, "--rate", &rate, "--accounts", &accounts, "--duration", &seconds];
-        let load = Load::try_parse_from(line).map_err(|error| setup(&error))?.run;
+        let load =
+            Load::try_parse_from(line.into_iter().chain(["--pattern=random"])).map_err(|error| setup(&error))?.run;
         let runtime = tokio::runtime::Runtime::new().map_err(|error| setup(&error))?;
         let wanted = Arc::clone(wanted);
         Ok(std::thread::spawn(move || {
@@ -506,12 +509,18 @@ fn verdicts(samples: &[Sample], pauses: &[Pause], prunes: bool) -> Vec<Verdict> 
 }
 
 /// Evaluates the load generator's summary.
-fn load_verdicts(load: &Value) -> [Verdict; 2] {
+fn load_verdicts(load: &Value) -> [Verdict; 3] {
     let count = |name: &str| load[name].as_u64().unwrap_or_default();
     let (offered, applied) = (count("offered"), count("applied"));
-    let all = &load["latencyMilliseconds"]["p99"];
-    let minutes = load["minutes"].as_array().into_iter().flatten().map(|minute| &minute["latencyMilliseconds"]["p99"]);
-    let slowest = minutes.chain([all]).filter_map(Value::as_f64).fold(0.0, f64::max);
+    let latency = |percentile: &str, limit: f64| {
+        let of = |period: &Value| period["latencyMilliseconds"][percentile].as_f64().unwrap_or_default();
+        let (all, minutes) = (of(load), load["minutes"].as_array().into_iter().flatten());
+        let slowest = minutes.map(of).fold(all, f64::max);
+        Verdict {
+            good: Some(slowest > 0.0 && slowest < limit),
+            text: format!("latency: {percentile} {all:.0} ms, {slowest:.0} ms in the slowest minute (below {limit})"),
+        }
+    };
     [
         Verdict {
             good: Some(offered > 0 && applied == offered),
@@ -520,13 +529,8 @@ fn load_verdicts(load: &Value) -> [Verdict; 2] {
                 load["finalisedPerSecond"].as_f64().unwrap_or_default()
             ),
         },
-        Verdict {
-            good: Some(slowest > 0.0 && slowest < LATENCY_P99_MAX_MILLISECONDS),
-            text: format!(
-                "latency: p99 {:.0} ms, {slowest:.0} ms in the slowest minute (below {LATENCY_P99_MAX_MILLISECONDS})",
-                all.as_f64().unwrap_or_default()
-            ),
-        },
+        latency("p95", LATENCY_P95_MAX_MILLISECONDS),
+        latency("p99", LATENCY_P99_MAX_MILLISECONDS),
     ]
 }
 
@@ -645,12 +649,15 @@ mod tests {
 
     #[test]
     fn a_lost_transaction_and_one_slow_minute_are_detected() {
-        let load = |applied: u64, slowest: f64| {
-            let minutes = [20.0, slowest].map(|p99| json!({ "latencyMilliseconds": { "p99": p99 } }));
-            json!({ "offered": 10, "applied": applied, "latencyMilliseconds": { "p99": 20.0 }, "minutes": minutes })
+        let verdicts = |applied: u64, p95: f64, p99: f64| {
+            let usual = json!({ "p95": 20.0, "p99": 20.0 });
+            let minutes = [&usual, &json!({ "p95": p95, "p99": p99 })].map(|it| json!({ "latencyMilliseconds": it }));
+            let load = json!({ "offered": 10, "applied": applied, "latencyMilliseconds": usual, "minutes": minutes });
+            load_verdicts(&load).map(|verdict| verdict.good == Some(true))
         };
-        assert_eq!(load_verdicts(&load(10, 30.0)).map(|verdict| verdict.good), [Some(true); 2]);
-        assert_eq!(load_verdicts(&load(9, 30.0))[0].good, Some(false));
-        assert_eq!(load_verdicts(&load(10, 501.0))[1].good, Some(false));
+        assert_eq!(verdicts(10, 199.0, 499.0), [true, true, true]);
+        assert_eq!(verdicts(9, 30.0, 30.0), [false, true, true]);
+        assert_eq!(verdicts(10, 201.0, 499.0), [true, false, true]);
+        assert_eq!(verdicts(10, 199.0, 501.0), [true, true, false]);
     }
 }

@@ -60,6 +60,11 @@ impl S3 {
         wait("its S3 port", || TcpStream::connect(self.address).ok());
     }
 
+    /// The CPU time that the running server has used, in seconds.
+    pub fn cpu_seconds(&self) -> f64 {
+        crate::cpu::cpu_seconds(self.process.as_ref().unwrap().pid()).unwrap()
+    }
+
     /// Kills the server with SIGKILL.
     pub fn kill(&mut self) {
         let process = self.process.take().unwrap();

@@ -1,8 +1,7 @@
-//! Compares two networks of four validators and a full node, of which one writes a backup. Both run at the same time,
-//! and are offered more than the machine can finalize.
+//! Compares two networks of four validators and a full node, of which one writes a backup. They take turns, and each
+//! is offered more than the machine can finalize. Side by side, both would lose the CPU time that the backup takes.
 
 use std::net::Ipv4Addr;
-use std::process::Command;
 
 use bizra_bench::pairs::difference;
 use bizra_test_support::s3::S3;
@@ -10,31 +9,24 @@ use serde_json::json;
 
 use crate::devnet::VALIDATORS;
 use crate::load::{Run, load_command};
-use crate::nodes::Nodes;
+use crate::report::spread;
 use crate::{Arguments, BenchError, write};
 
 const NODES: [&str; 5] = ["v0", "v1", "v2", "v3", "f0"];
 
 pub(crate) fn compare(arguments: &Arguments) -> Result<(), BenchError> {
-    let (bucket, accounts) = (S3::start_at(Ipv4Addr::LOCALHOST), arguments.accounts.to_string());
-    let start = |bucket| {
-        super::start(|| Command::new(&arguments.node), &["--full-nodes", "1", "--accounts", &accounts], &NODES, bucket)
-    };
-    let mut pairs = Vec::new();
+    let bucket = S3::start_at(Ipv4Addr::LOCALHOST);
+    let (mut pairs, mut shares) = (Vec::new(), Vec::new());
     // A standard error needs at least two pairs.
     for index in 0..arguments.runs.max(2) as usize {
-        // Alternate which network starts first.
+        // Alternate which network runs first.
         let mut buckets = [None, Some(&bucket)];
         buckets.rotate_left(index % 2);
-        let networks = [start(buckets[0])?, start(buckets[1])?];
-        let mut pair = std::thread::scope(|scope| {
-            let second = scope.spawn(|| measure(arguments, &networks[1]));
-            let first = measure(arguments, &networks[0])?;
-            Ok([first, second.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?])
-        })?;
-        // A backup that does not keep up would cost nothing.
-        super::wait_for_backup(&networks[1 - index % 2], VALIDATORS);
+        let mut pair = [measure(arguments, buckets[0])?, measure(arguments, buckets[1])?];
         pair.rotate_left(index % 2);
+        let [(without, _), (with, share)] = pair;
+        let pair = [without, with];
+        shares.push(share);
         let [without, with] = pair.each_ref().map(|run| run.number("/finalisedPerSecond"));
         println!("  finalized per second: {without:.0} without the backup, {with:.0} with it");
         pairs.push(pair);
@@ -44,7 +36,12 @@ pub(crate) fn compare(arguments: &Arguments) -> Result<(), BenchError> {
         println!("  {what} with the backup: {change}");
         change
     };
+    for (index, what) in ["the backup's thread", "the S3 server"].into_iter().enumerate() {
+        let (least, most) = spread(&shares, |shares| 100.0 * shares[index]);
+        println!("  {what} uses {least:.1} to {most:.1} % of the CPU time");
+    }
     let document = json!({
+        "cpuShares": shares,
         "throughput": compared("throughput", |run| run.number("/finalisedPerSecond")),
         "cpu": compared("CPU time of all nodes per transaction", Run::cpu_per_transaction),
         "pairs": pairs.iter().map(|pair| json!({"without": pair[0].results, "with": pair[1].results})).collect::<Vec<_>>(),
@@ -52,11 +49,23 @@ pub(crate) fn compare(arguments: &Arguments) -> Result<(), BenchError> {
     write(&arguments.out, "backup", &document)
 }
 
-fn measure(arguments: &Arguments, network: &Nodes) -> Result<Run, BenchError> {
+/// Also returns the shares of the CPU time that the backup's thread and the S3 server use. A saturated network loses
+/// them, and they vary much less than its throughput.
+fn measure(arguments: &Arguments, bucket: Option<&S3>) -> Result<(Run, [f64; 2]), BenchError> {
+    let layout = ["--full-nodes", "1", "--accounts", &arguments.accounts.to_string()];
+    let network = super::start(&arguments.node, &layout, &NODES, bucket)?;
     let targets = (0..VALIDATORS).map(|node| network.url(node));
-    let mut load =
-        load_command(Command::new(&arguments.node), targets, arguments.accounts, (arguments.rate, arguments.duration));
+    let mut load = load_command(&arguments.node, targets, arguments.accounts, (arguments.rate, arguments.duration));
     // The backlog takes several times as long as the load.
     load.args(["--drain", "120"]);
-    Run::of(load, arguments.rate, || network.watch())
+    let server_seconds = || bucket.map_or(0.0, S3::cpu_seconds);
+    let (before, run) = (server_seconds(), Run::of(load, arguments.rate, || network.watch())?);
+    if bucket.is_some() {
+        // A backup that does not work would cost nothing.
+        super::wait_for_backup(&network, VALIDATORS);
+    }
+    let server = server_seconds() - before;
+    let writer = run.usage.threads.iter().find(|(name, _)| name == "backup").map_or(0.0, |(_, seconds)| *seconds);
+    let total = run.usage.cpu_seconds + server;
+    Ok((run, [writer / total, server / total]))
 }

@@ -3,6 +3,7 @@
 pub(crate) mod cost;
 pub(crate) mod restore;
 
+use std::path::Path;
 use std::process::Command;
 
 use bizra_test_support::s3::{BUCKET, S3};
@@ -11,17 +12,12 @@ use bizra_test_support::{wait, wait_for_count};
 use crate::BenchError;
 use crate::nodes::Nodes;
 
-/// Starts the nodes with these names, of which the last writes a backup to `bucket`. `node` returns the command of the
-/// binary, and `arguments` must make `devnet` create the nodes.
-fn start(
-    node: impl Fn() -> Command,
-    arguments: &[&str],
-    names: &[&str],
-    bucket: Option<&S3>,
-) -> Result<Nodes, BenchError> {
-    let mut nodes = Nodes::create(node(), arguments)?;
+/// Starts the nodes with these names, of which the last writes a backup to `bucket`. `arguments` must make `devnet`
+/// create the nodes.
+fn start(node: &Path, arguments: &[&str], names: &[&str], bucket: Option<&S3>) -> Result<Nodes, BenchError> {
+    let mut nodes = Nodes::create(node, arguments)?;
     for name in names {
-        let mut run = node();
+        let mut run = Command::new(node);
         run.arg("run");
         if let Some(bucket) = bucket.filter(|_| names.last() == Some(name)) {
             run.args(["--backup", &backup_url(&nodes)]).envs(bucket.settings("writer", "writer"));

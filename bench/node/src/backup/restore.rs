@@ -41,7 +41,7 @@ pub(crate) fn measure(arguments: &Arguments, accounts: u64) -> Result<bool, Benc
 }
 
 fn restore(node: &Path, bucket: &S3, accounts: u64) -> Result<Value, BenchError> {
-    let network = start(|| Command::new(node), &["--validators", "1", "--opaque"], &["v0"], Some(bucket))?;
+    let network = start(node, &["--validators", "1", "--opaque"], &["v0"], Some(bucket))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| BenchError::Io("a runtime".to_owned(), error))?;
     let genesis_hash =

@@ -110,7 +110,7 @@ fn measure(
 }
 
 fn measure_bizra(bench: &Arguments, relays: &Relays) -> Result<Run, BenchError> {
-    let mut nodes = Nodes::create(Command::new(&bench.node), &["--accounts", &bench.accounts.to_string()])?;
+    let mut nodes = Nodes::create(&bench.node, &["--accounts", &bench.accounts.to_string()])?;
     let mut seeds = Vec::new();
     for index in 0..VALIDATORS {
         let (name, listen) = (format!("v{index}"), SocketAddr::from((Ipv4Addr::LOCALHOST, nodes.port(index, SPARE))));
@@ -132,7 +132,7 @@ fn measure_bizra(bench: &Arguments, relays: &Relays) -> Result<Run, BenchError> 
     nodes.wait_ready();
     measure(bench, relays, |load| {
         let targets = (0..VALIDATORS).map(|node| nodes.url(node));
-        Run::of(load_command(Command::new(&bench.node), targets, bench.accounts, load), load.0, || nodes.watch())
+        Run::of(load_command(&bench.node, targets, bench.accounts, load), load.0, || nodes.watch())
     })
 }
 
