@@ -1,6 +1,7 @@
 //! Spreads the derivation of keys and the signing over all cores.
 
-use crate::{background, parallel};
+use crate::background;
+use crate::parallel;
 
 const ITEMS_PER_CORE_MIN: usize = 64;
 
