@@ -16,6 +16,7 @@ case ${1:-} in
 environment) echo "$PYTHONPATH" ;;
 all)
     PYTHONPATH+=:$(cached_python_packages sdk-python-hsm requirements/hsm.txt)
+    PYTHONPATH+=:$(cached_python_packages sdk-python-beancount requirements/beancount.txt)
     exec python3 -m pytest "${@:2}"
     ;;
 "" | -*) exec python3 -m pytest -m "not slow" "$@" ;;

@@ -83,6 +83,11 @@ def signer(key_file):
 
 
 @pytest.fixture
+def sponsor(funded_keys):
+    return Signer.from_secret_key(next(funded_keys))
+
+
+@pytest.fixture
 def recipient():
     return Signer.from_secret_key(secrets.token_bytes(32)).address
 

@@ -7,7 +7,10 @@ import subprocess
 import sys
 from pathlib import Path
 
+import bizra
 import pytest
+from bizra import Mint, Wallet
+from issuing import new_signers
 
 pytestmark = pytest.mark.slow
 PACKAGE = Path(__file__).parents[1]
@@ -54,14 +57,22 @@ def test_the_quick_start_pays_from_an_installed_package(source, devnet, client, 
     assert client.account(recipient).balance == before + 250
 
 
-def test_a_non_extractable_key_in_softhsm_signs_a_payment(client, faucet, recipient, tmp_path, monkeypatch):
+@pytest.fixture(scope="module")
+def hsm_environment(tmp_path_factory):
+    """A process reads SoftHSM's configuration only once, so the tests share one token."""
+    directory = tmp_path_factory.mktemp("hsm")
+    (directory / "softhsm2.conf").write_text(f"directories.tokendir = {directory}\n")
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        monkeypatch.setenv("SOFTHSM2_CONF", str(directory / "softhsm2.conf"))
+        monkeypatch.setenv("HSM_PIN", "1234")
+        yield
+
+
+@pytest.fixture(scope="module")
+def hsm_signer(hsm_environment):
     import pkcs11
-    from bizra import Wallet
     from pkcs11 import Attribute
 
-    (tmp_path / "softhsm2.conf").write_text(f"directories.tokendir = {tmp_path}\n")
-    monkeypatch.setenv("SOFTHSM2_CONF", str(tmp_path / "softhsm2.conf"))
-    monkeypatch.setenv("HSM_PIN", "1234")
     run(*["softhsm2-util", "--init-token", "--free", "--label", "payments", "--pin", "1234", "--so-pin", "5678"])
     with pkcs11.lib(SOFTHSM).get_token(token_label="payments").open(rw=True, user_pin="1234") as session:
         ed25519 = {Attribute.EC_PARAMS: bytes.fromhex("06032b6570")}  # the OID 1.3.101.112
@@ -73,13 +84,35 @@ def test_a_non_extractable_key_in_softhsm_signs_a_payment(client, faucet, recipi
         )
     names = {}
     exec(manual_program("Signers"), names)  # noqa: S102
-    with names["session"], Wallet(client, names["signer"]) as wallet:
+    with names["session"]:
         assert names["private_key"][Attribute.NEVER_EXTRACTABLE]
         with pytest.raises(pkcs11.AttributeSensitive):
             names["private_key"][Attribute.VALUE]
+        yield names["signer"]
+
+
+def test_a_non_extractable_key_in_softhsm_signs_a_payment(client, faucet, recipient, hsm_signer):
+    with Wallet(client, hsm_signer) as wallet:
         faucet.pay(wallet.address, 100)
         wallet.pay(recipient, 5)
     assert client.account(recipient).balance == 5
+
+
+def test_a_non_extractable_key_in_softhsm_co_signs_a_2_of_3_mint(client, wallet, signer, recipient, hsm_signer, capsys):
+    first, third = new_signers(2)
+    names = vars(bizra) | {"client": client, "wallet": wallet, "signer": signer, "recipient": recipient}
+    names |= {"first": first, "second": hsm_signer, "third": third}
+    for heading in ("Assets", "Account keys", "Co-signing"):
+        exec(manual_program(heading), names)  # noqa: S102
+    asset, keys = names["asset"], client.keys(signer.address)
+    assert capsys.readouterr().out.startswith("12.50\n")
+    assert (keys.threshold, set(keys.keys)) == (2, {first.address, hsm_signer.address, third.address})
+    assert set(names["unsigned"].signers) == {first.address, hsm_signer.address}
+    assert (client.asset(asset).supply, client.holding(asset, recipient).balance) == (100_500, 1750)
+    for alone in (first, hsm_signer):
+        unsigned = client.prepare(signer.address, [Mint(signer.address, asset, recipient, 1)], signers=[alone.address])
+        with pytest.raises(bizra.RequestError, match="^Unauthorized"):
+            client.submit(unsigned.sign(alone))
 
 
 def test_the_notary_example_detects_a_changed_document(devnet, key_file, tmp_path):

@@ -51,6 +51,37 @@ def test_transfer(case):
     assert signed.body == transfer
 
 
+def to_action(fields):
+    kind, party = fields["kind"], Address.parse(fields["party"])
+    if kind == "CreateAsset":
+        return bizra.CreateAsset(party, bizra.AssetDefinition.from_json(fields))
+
+    def convert(value):
+        if isinstance(value, str):
+            return Address.parse(value) if len(value) == 64 else int(value)
+        return tuple(map(convert, value)) if isinstance(value, list) else value
+
+    fields = fields | fields.get("roles", {})
+    return getattr(bizra, kind)(**{name: convert(fields[name]) for name in fields.keys() - {"kind", "roles"}})
+
+
+@cases("atomic")
+def test_atomic(case):
+    body = bizra.Atomic(map(to_action, case["actions"]), bytes.fromhex(case["memo"]))
+    terms = {"nonce": int(case["nonce"]), "fee": int(case["fee"]), "expiry_height": int(case["expiryHeight"])}
+    terms |= {"chain_id": case["chainId"], "genesis_hash": case["genesisHash"]}
+    unsigned = body.prepare(case["sender"], reversed(case["signers"]), **terms)
+    assert (unsigned.message.hex(), unsigned.id) == (case["message"], case["id"])
+    decoded = bizra.UnsignedTransaction.decode(bytes.fromhex(case["message"]))
+    assert (decoded.body, [key.hex() for key in decoded.signers]) == (body, case["signers"])
+
+    remote, *local = (Signer.from_secret_key(bytes.fromhex(key)) for key in case["secretKeys"])
+    signed = unsigned.sign(*local, signatures=[remote.sign(decoded.message)])
+    assert (signed.encoded.hex(), signed.id) == (case["transaction"], case["id"])
+    with pytest.raises(bizra.SignerError, match=f"{remote.address} has not signed"):
+        unsigned.sign(*local, signatures=[remote.sign(signed.encoded)])
+
+
 @cases("transactions", "valid")
 def test_valid_transaction(case):
     t = Transaction.decode(bytes.fromhex(case["transaction"]))

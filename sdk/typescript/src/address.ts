@@ -56,3 +56,9 @@ export class Address {
     return this.toString();
   }
 }
+
+/** Removes repeated addresses, and keeps the order. */
+export function distinct(addresses: readonly (Address | string)[]): Address[] {
+  const parsed = addresses.map((address) => Address.parse(address));
+  return [...new Map(parsed.map((address) => [address.hex, address])).values()];
+}

@@ -29,6 +29,11 @@ export function checkU64(value: unknown, name: string): bigint {
   throw new FormatError(`${name} must be a bigint from 0 to 2^64 - 1, such as 250n`);
 }
 
+export function checkInteger(value: unknown, name: string, max: number): number {
+  if (typeof value === 'number' && Number.isInteger(value) && value >= 0 && value <= max) return value;
+  throw new FormatError(`${name} must be a whole number from 0 to ${max}`);
+}
+
 export class Reader {
   offset = 0;
 
@@ -46,6 +51,11 @@ export class Reader {
 
   u64(): bigint {
     return BigInt(`0x${bytesToHex(this.take(8))}`);
+  }
+
+  /** Reads ASCII text that is padded with zeros. */
+  padded(size: number): string {
+    return String.fromCharCode(...this.take(size)).replace(/\0+$/, '');
   }
 
   /** Returns the bytes that were read since the offset `start`. */

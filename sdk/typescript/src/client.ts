@@ -1,17 +1,36 @@
 // The REST API of a node or a gateway.
 
+import { checkAsset } from './actions.js';
 import { Address } from './address.js';
-import { toHex } from './bytes.js';
+import { checkU64, toHex } from './bytes.js';
 import { ApiError, FormatError } from './errors.js';
 import { followEvents, type EventOptions, type LedgerEvent } from './events.js';
 import { Http, type ClientOptions, type RequestOptions } from './http.js';
 import { Fields } from './json.js';
 import { decodeHeaders } from './receipt/structures.js';
-import { readAccount, readChain, readReceipt, type Account, type Chain, type Receipt } from './responses.js';
+import {
+  chooseExpiryHeight,
+  readAccount,
+  readAsset,
+  readChain,
+  readHolding,
+  readKeyList,
+  readReceipt,
+} from './responses.js';
+import type { Account, AccountKeys, Asset, Chain, Holding, Receipt } from './responses.js';
 import { Backoff, hasReason, isTransient, readBudget, retry } from './retry.js';
-import type { Transaction } from './transaction.js';
+import { prepareAtomic, type AtomicFields, type Transaction, type UnsignedTransaction } from './transaction.js';
 
 const RECEIPT_WAIT_MS = 5_000;
+
+export interface StateOptions extends RequestOptions {
+  /** Read the state after this block. The default is the latest block. */
+  height?: bigint;
+}
+
+/** The defaults are the minimum fee, the sender's next nonce, and an expiry 7,500 to 10,000 blocks ahead. */
+export type AtomicRequest = Pick<AtomicFields, 'sender' | 'signers' | 'actions' | 'memo'> &
+  Partial<Pick<AtomicFields, 'fee' | 'nonce' | 'expiryHeight'>>;
 
 /** Reads retry transient failures for about ten seconds. */
 export class Client {
@@ -26,8 +45,58 @@ export class Client {
     return readChain(await this.#read('/v1/chain', options));
   }
 
-  async account(address: Address | string, options: RequestOptions = {}): Promise<Account> {
-    return readAccount(await this.#read(`/v1/accounts/${Address.parse(address).hex}`, options));
+  async account(address: Address | string, options: StateOptions = {}): Promise<Account> {
+    return readAccount(await this.#readState(`/v1/accounts/${Address.parse(address).hex}`, options));
+  }
+
+  /** An account that never set keys has its address as its only key. */
+  async keys(address: Address | string, options: StateOptions = {}): Promise<AccountKeys> {
+    const body = await this.#readState(`/v1/accounts/${Address.parse(address).hex}/keys`, options);
+    return { address: new Address(body.bytes('address')), ...readKeyList(body), height: body.u64('height') };
+  }
+
+  /** If no issued asset has this number, the error's reason is `NotFound`. */
+  async asset(asset: number, options: StateOptions = {}): Promise<Asset> {
+    return readAsset(await this.#readState(`/v1/assets/${checkAsset(asset)}`, options));
+  }
+
+  /** Yields all issued assets whose number is above `after`, in order. */
+  async *assets({ after = 0, signal }: RequestOptions & { after?: number } = {}): AsyncGenerator<Asset, void> {
+    for (let last: number | undefined = checkAsset(after); last !== undefined; ) {
+      const body: Fields = await this.#read(`/v1/assets?after=${last}`, { signal });
+      const page = body.array('assets').map((asset) => readAsset(new Fields(asset), body.u64('height')));
+      yield* page;
+      last = page.at(-1)?.asset;
+    }
+  }
+
+  /** An account that never held the asset has a balance of 0. */
+  async holding(asset: number, address: Address | string, options: StateOptions = {}): Promise<Holding> {
+    const path = `/v1/assets/${checkAsset(asset)}/holdings/${Address.parse(address).hex}`;
+    return readHolding(await this.#readState(path, options));
+  }
+
+  /** Returns the numbers of the assets that a transaction created, in the order of its actions. */
+  async createdAssets({ id, height }: Receipt, { signal }: RequestOptions = {}): Promise<number[]> {
+    const numbers = [];
+    for await (const event of this.events({ from: `${height}:0`, types: ['AssetCreated', 'BlockFinalized'], signal })) {
+      if (event.asset === undefined) break;
+      if (event.transactionId === id) numbers.push(event.asset);
+    }
+    return numbers;
+  }
+
+  /** Builds an atomic transaction for this chain, for `signTransaction`. */
+  async prepare(request: AtomicRequest, options: RequestOptions = {}): Promise<UnsignedTransaction> {
+    const chain = await this.chain(options);
+    return prepareAtomic({
+      ...request,
+      chainId: chain.chainId,
+      genesisHash: chain.genesisHash,
+      nonce: request.nonce ?? (await this.account(request.sender, options)).nextNonce,
+      fee: request.fee ?? chain.minimumFee,
+      expiryHeight: request.expiryHeight ?? chooseExpiryHeight(chain),
+    });
   }
 
   /** Submits a transaction once, and returns its ID if the node admits it. Resending the same bytes is safe. */
@@ -91,6 +160,10 @@ export class Client {
       if (page.length === 0) return links;
       links.push(...page.map((epoch) => new Fields(epoch).string('link')));
     }
+  }
+
+  #readState(path: string, { height, signal }: StateOptions): Promise<Fields> {
+    return this.#read(height === undefined ? path : `${path}?height=${checkU64(height, 'height')}`, { signal });
   }
 
   #read(path: string, options: RequestOptions & { waitMs?: number }): Promise<Fields> {

@@ -21,3 +21,12 @@ export function isUsableKey(publicKey: Uint8Array): boolean {
     return false;
   }
 }
+
+/** True if anyone can sign for this public key. */
+export function isSmallOrder(publicKey: Uint8Array): boolean {
+  try {
+    return ed.Point.fromBytes(publicKey, true).isSmallOrder();
+  } catch {
+    return false;
+  }
+}

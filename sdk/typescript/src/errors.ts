@@ -15,6 +15,7 @@ export type DecodeReason =
   | 'UnknownVersion'
   | 'UnknownKind'
   | 'MemoTooLong'
+  | 'MalformedBody'
   | 'Truncated'
   | 'TrailingBytes'
   | 'MalformedChainId'
@@ -28,7 +29,7 @@ export class DecodeError extends FormatError {
   }
 }
 
-/** A signer returned a signature that is not valid for its public key. */
+/** A signature is missing, or is not valid for its public key. */
 export class SignerError extends BizraError {
   override name = 'SignerError';
 }
@@ -91,11 +92,11 @@ export class OutcomeUnknown extends BizraError {
   }
 }
 
-/** The `id` belongs to a payment with another recipient, amount or memo. That payment is not affected. */
+/** The `id` belongs to a payment with another recipient, asset, amount or memo. That payment is not affected. */
 export class PaymentConflict extends BizraError {
   override name = 'PaymentConflict';
   constructor(readonly id: string) {
-    super(`payment "${id}" has another recipient, amount or memo; use a new id for a new payment`);
+    super(`payment "${id}" has another recipient, asset, amount or memo; use a new id for a new payment`);
   }
 }
 

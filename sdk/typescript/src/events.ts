@@ -1,9 +1,11 @@
 // Follows the event log across reconnects.
 
+import { recordOf, ROLES, type AssetDefinition, type KeyList, type Roles } from './actions.js';
 import { Address } from './address.js';
 import { ApiError, FormatError } from './errors.js';
 import type { Http, RequestOptions } from './http.js';
 import { Fields } from './json.js';
+import { readDefinition, readKeyList } from './responses.js';
 import { Backoff, hasReason, isTransient, readBudget } from './retry.js';
 import { readMessages } from './sse.js';
 
@@ -32,6 +34,18 @@ export interface LedgerEvent {
   recipient: Address | undefined;
   amount: bigint | undefined;
   memo: Uint8Array | undefined;
+  /** The index, from 0, of the action that caused the event or that failed. */
+  action: number | undefined;
+  /** The number of an issued asset. Undefined for the coin. */
+  asset: number | undefined;
+  holder: Address | undefined;
+  definition: AssetDefinition | undefined;
+  /** The roles that were reassigned. */
+  roles: Partial<Roles> | undefined;
+  paused: boolean | undefined;
+  allowed: boolean | undefined;
+  frozen: boolean | undefined;
+  keys: KeyList | undefined;
   /** All fields, as the node sent them. */
   fields: Record<string, unknown>;
 }
@@ -79,7 +93,8 @@ function streamError(problem: Fields): ApiError {
 }
 
 function readEvent(position: string, body: Fields): LedgerEvent {
-  const address = (name: string) => (body.has(name) ? new Address(body.bytes(name)) : undefined);
+  const address = (name: string, from = body) => (from.values[name] ? new Address(from.bytes(name)) : undefined);
+  const setting = (name: string) => (body.has(name) ? body.boolean(name) : undefined);
   return {
     position,
     height: body.u64('height'),
@@ -91,6 +106,15 @@ function readEvent(position: string, body: Fields): LedgerEvent {
     recipient: address('recipient'),
     amount: body.has('amount') ? body.decimal('amount') : undefined,
     memo: body.has('memo') ? body.bytes('memo') : undefined,
+    action: body.has('action') ? body.u32('action') : undefined,
+    asset: body.has('asset') ? body.u32('asset') : undefined,
+    holder: address('holder'),
+    definition: body.has('definition') ? readDefinition(body.object('definition')) : undefined,
+    roles: body.has('roles') ? recordOf(ROLES, (role) => address(role, body.object('roles'))) : undefined,
+    paused: setting('paused'),
+    allowed: setting('allowed'),
+    frozen: setting('frozen'),
+    keys: body.has('keys') ? readKeyList(body.object('keys')) : undefined,
     fields: body.values,
   };
 }

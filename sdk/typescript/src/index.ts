@@ -1,6 +1,8 @@
 // `@bizra/sdk`: runs in Node.js and in browsers.
 
+export { COIN, SUPPLY_MAX } from './actions.js';
 export { Address } from './address.js';
+export { formatAmount, parseAmount } from './amounts.js';
 export { fromHex, toHex } from './bytes.js';
 export { Client } from './client.js';
 export { verifySignature } from './ed25519.js';
@@ -21,17 +23,28 @@ export { FAILURES } from './receipt/failures.js';
 export { parseValidatorList, validatorsFromGenesis } from './receipt/validators.js';
 export { verifyReceipt } from './receipt/verify.js';
 export { secretKeySigner } from './signer.js';
-export { decodeTransaction, hasValidSignature, memoText, signTransfer, transferMessage } from './transaction.js';
+export {
+  decodeMessage,
+  decodeTransaction,
+  hasValidSignature,
+  memoText,
+  prepareAtomic,
+  signTransaction,
+  signTransfer,
+  transferMessage,
+} from './transaction.js';
 export { Wallet } from './wallet/wallet.js';
 
+export type { Action, AssetDefinition, KeyList, Powers, Roles } from './actions.js';
+export type { AtomicRequest, StateOptions } from './client.js';
 export type { DecodeReason, ReceiptReason } from './errors.js';
 export type { EventOptions, LedgerEvent } from './events.js';
 export type { ClientOptions, RequestOptions } from './http.js';
 export type { Validator, ValidatorList } from './receipt/validators.js';
 export type { VerifiedReceipt } from './receipt/verify.js';
-export type { Account, Chain, Receipt } from './responses.js';
+export type { Account, AccountKeys, Asset, Chain, Holding, Receipt } from './responses.js';
 export type { Signer } from './signer.js';
-export type { Memo, Transaction, Transfer, TransferFields } from './transaction.js';
+export type { AtomicFields, Memo, Transaction, Transfer, TransferFields, UnsignedTransaction } from './transaction.js';
 export type { Journal, JournalEntry } from './wallet/journal.js';
 export type { PaymentRequest } from './wallet/request.js';
 export type { WalletOptions } from './wallet/wallet.js';

@@ -76,6 +76,12 @@ export class Fields {
     return value;
   }
 
+  boolean(name: string): boolean {
+    const value = this.values[name];
+    if (typeof value !== 'boolean') throw new FormatError(`"${name}" must be true or false`);
+    return value;
+  }
+
   bytes(name: string, size?: number): Uint8Array {
     return hexValue(this.values[name], name, size);
   }

@@ -1,8 +1,11 @@
 // The results of queries, and how they are read from responses.
 
+import { POWERS, recordOf, ROLES, type AssetDefinition, type KeyList } from './actions.js';
 import { Address } from './address.js';
 import { FormatError } from './errors.js';
-import type { Fields } from './json.js';
+import { hexValue, type Fields } from './json.js';
+
+const EXPIRY_BLOCKS = 10_000;
 
 export interface Chain {
   chainId: string;
@@ -22,6 +25,30 @@ export interface Account {
   height: bigint;
 }
 
+export interface AccountKeys extends KeyList {
+  address: Address;
+  height: bigint;
+}
+
+export interface Asset extends AssetDefinition {
+  /** The asset's number, from 1. */
+  asset: number;
+  issuer: Address;
+  supply: bigint;
+  paused: boolean;
+  height: bigint;
+}
+
+export interface Holding {
+  asset: number;
+  address: Address;
+  balance: bigint;
+  /** Always false for an asset without an allowlist. */
+  allowed: boolean;
+  frozen: boolean;
+  height: bigint;
+}
+
 /** A node's statement that a transaction was executed. For a proof, see `Client.exportReceipt`. */
 export interface Receipt {
   /** The transaction ID, in hex. */
@@ -29,6 +56,8 @@ export interface Receipt {
   status: 'Applied' | 'Failed';
   /** The reason, if the transaction failed. */
   failure: string | undefined;
+  /** The index, from 0, of the action at which an atomic transaction failed. */
+  failedAction: number | undefined;
   height: bigint;
   index: number;
   /** The signed transaction, if the node stores it. */
@@ -46,12 +75,55 @@ export function readChain(body: Fields): Chain {
   };
 }
 
+/** The random part makes equal payments from two processes differ, so that they do not share one receipt. */
+export function chooseExpiryHeight({ finalizedHeight }: Chain): bigint {
+  return finalizedHeight + BigInt(EXPIRY_BLOCKS - Math.floor((Math.random() * EXPIRY_BLOCKS) / 4));
+}
+
 export function readAccount(body: Fields): Account {
   return {
     address: new Address(body.bytes('address')),
     balance: body.decimal('balance'),
     nonce: body.u64('nonce'),
-    nextNonce: body.u64('nextNonce'),
+    // A query for a given height has no pending transactions.
+    nextNonce: body.u64(body.has('nextNonce') ? 'nextNonce' : 'nonce'),
+    height: body.u64('height'),
+  };
+}
+
+export function readKeyList(body: Fields): KeyList {
+  const keys = body.array('keys').map((key) => new Address(hexValue(key, 'keys')));
+  return { threshold: body.u32('threshold'), keys };
+}
+
+export function readDefinition(body: Fields): AssetDefinition {
+  return {
+    code: body.string('code'),
+    decimals: body.u32('decimals'),
+    cap: body.decimal('cap'),
+    powers: recordOf(POWERS, (power) => body.object('powers').boolean(power)),
+    roles: recordOf(ROLES, (role) => new Address(body.object('roles').bytes(role))),
+  };
+}
+
+export function readAsset(body: Fields, height = body.u64('height')): Asset {
+  return {
+    asset: body.u32('asset'),
+    issuer: new Address(body.bytes('issuer')),
+    ...readDefinition(body),
+    supply: body.decimal('supply'),
+    paused: body.boolean('paused'),
+    height,
+  };
+}
+
+export function readHolding(body: Fields): Holding {
+  return {
+    asset: body.u32('asset'),
+    address: new Address(body.bytes('address')),
+    balance: body.decimal('balance'),
+    allowed: body.boolean('allowed'),
+    frozen: body.boolean('frozen'),
     height: body.u64('height'),
   };
 }
@@ -64,6 +136,7 @@ export function readReceipt(body: Fields, id: string): Receipt {
     id,
     status,
     failure: status === 'Failed' ? body.string('failure') : undefined,
+    failedAction: body.has('failedAction') ? body.u32('failedAction') : undefined,
     height: body.u64('height'),
     index: body.u32('index'),
     transaction: body.has('transaction') ? body.bytes('transaction') : undefined,

@@ -2,15 +2,20 @@
 
 import { sha256 } from '@noble/hashes/sha2.js';
 
-import { Address } from './address.js';
-import { checkU64, concat, Reader, toHex, uint, utf8 } from './bytes.js';
+import { checkRule, inAction, readAction, readKeys, writeAction, writeKeys } from './action-codec.js';
+import type { Action } from './actions.js';
+import { Address, distinct } from './address.js';
+import { checkU64, concat, equal, fromHex, Reader, toHex, uint, utf8 } from './bytes.js';
 import { verifySignature } from './ed25519.js';
-import { DecodeError, FormatError } from './errors.js';
+import { DecodeError, FormatError, SignerError } from './errors.js';
 import { signChecked, type Signer } from './signer.js';
 
-const SIGNING_PREFIX = utf8('bizra/v1/transaction\0');
+const FORMAT_1_PREFIX = utf8('bizra/v1/transaction\0');
+const FORMAT_2_PREFIX = utf8('bizra/v2/transaction\0');
 const ID_PREFIX = utf8('bizra/v1/transaction-id\0');
-const TRANSACTION_MAX_BYTES = 708;
+const FORMAT_1_MAX_BYTES = 708;
+const FORMAT_2_MAX_BYTES = 2_000;
+const SIGNATURE_BYTES = 64;
 const MEMO_MAX_BYTES = 512;
 
 /** The name and body size of each kind, from kind 2. The body of `RegisterValidator` starts with its length. */
@@ -31,27 +36,39 @@ const OTHER_KINDS = [
 /** Bytes, or text that is encoded as UTF-8. */
 export type Memo = string | Uint8Array;
 
-/** The fields of a transfer to sign. */
-export interface TransferFields {
+interface Terms {
   chainId: string;
   nonce: bigint;
   fee: bigint;
   expiryHeight: bigint;
+}
+
+/** The fields of a transfer to sign. */
+export interface TransferFields extends Terms {
   recipient: Address | string;
   amount: bigint;
   memo?: Memo;
 }
 
-interface Envelope {
+/** The fields of a transaction that performs all of its 1 to 16 actions in order, or none. */
+export interface AtomicFields extends Terms {
+  genesisHash: string;
+  /** The account that provides the nonce and pays the fee. */
+  sender: Address | string;
+  /** The keys that must all sign, in any order. */
+  signers: readonly (Address | string)[];
+  actions: readonly Action<Address | string>[];
+  memo?: Memo;
+}
+
+interface Envelope extends Readonly<Terms> {
   /** The transaction ID, in hex. */
   readonly id: string;
-  /** The signed transaction. */
-  readonly bytes: Uint8Array;
-  readonly chainId: string;
   readonly sender: Address;
-  readonly nonce: bigint;
-  readonly fee: bigint;
-  readonly expiryHeight: bigint;
+  /** Undefined in format 1. */
+  readonly genesisHash: string | undefined;
+  /** The keys that sign, in the order of their signatures. */
+  readonly signers: readonly Address[];
 }
 
 export interface TransferBody {
@@ -62,9 +79,14 @@ export interface TransferBody {
 
 type Body =
   | ({ readonly kind: 'Transfer' } & TransferBody)
+  | { readonly kind: 'Atomic'; readonly actions: readonly Action[]; readonly memo: Uint8Array }
   | { readonly kind: (typeof OTHER_KINDS)[number][0]; readonly body: Uint8Array };
 
-export type Transaction = Envelope & Body;
+/** A transaction in format 2 whose `message` each of its `signers` must sign. Signing does not change its `id`. */
+export type UnsignedTransaction = Envelope & Body & { readonly message: Uint8Array<ArrayBuffer> };
+
+/** A signed transaction, and its encoding. */
+export type Transaction = Envelope & Body & { readonly bytes: Uint8Array };
 export type Transfer = Extract<Transaction, { kind: 'Transfer' }>;
 
 export function memoBytes(memo: Memo = ''): Uint8Array {
@@ -85,56 +107,163 @@ export function memoText(memo: Uint8Array | undefined): string | undefined {
 
 /** Returns the message that the sender of a transfer signs. */
 export function transferMessage(sender: Address | string, fields: TransferFields): Uint8Array {
-  checkTerms(fields.chainId, fields.expiryHeight);
-  const memo = memoBytes(fields.memo);
-  const u64 = (name: 'nonce' | 'fee' | 'expiryHeight' | 'amount') => uint(checkU64(fields[name], name), 8);
-  const header = [Uint8Array.of(1, 1), utf8(fields.chainId.padEnd(32, '\0')), Address.parse(sender).bytes];
-  const body = [Address.parse(fields.recipient).bytes, u64('amount'), uint(memo.length, 2), memo];
-  return concat(SIGNING_PREFIX, ...header, u64('nonce'), u64('fee'), u64('expiryHeight'), ...body);
+  const header = writeHeader([1, 1], sender, fields);
+  const amount = uint(checkU64(fields.amount, 'amount'), 8);
+  return concat(FORMAT_1_PREFIX, header, Address.parse(fields.recipient).bytes, amount, writeMemo(fields.memo));
 }
 
 export async function signTransfer(signer: Signer, fields: TransferFields): Promise<Transfer> {
   const message = transferMessage(new Address(signer.publicKey), fields);
   const signature = await signChecked(signer, message);
-  return decodeTransaction(concat(message.subarray(SIGNING_PREFIX.length), signature)) as Transfer;
+  return decodeTransaction(concat(message.subarray(FORMAT_1_PREFIX.length), signature)) as Transfer;
 }
 
-/** Decodes a signed transaction. It checks neither the signature nor the values in a body other than a transfer's. */
-export function decodeTransaction(encoded: Uint8Array): Transaction {
-  if (encoded.length > TRANSACTION_MAX_BYTES) {
-    throw new DecodeError('TooLarge', `a transaction has at most ${TRANSACTION_MAX_BYTES} bytes`);
+/** Encodes an atomic transaction in format 2 without contacting a node. */
+export function prepareAtomic(fields: AtomicFields): UnsignedTransaction {
+  const { sender, actions, genesisHash } = fields;
+  if (!/^[0-9a-f]{64}$/i.test(genesisHash)) throw new FormatError('genesisHash must be 64 hex digits');
+  const [signers, parties] = [distinct(fields.signers), partiesOf(sender, actions)];
+  checkCounts(signers.length, parties.length, actions.length);
+  const indexOf = (party: Address | string) => parties.findIndex((other) => other.equals(party));
+  const message = concat(
+    FORMAT_2_PREFIX,
+    writeHeader([2, signers.length], sender, fields),
+    fromHex(genesisHash),
+    uint(parties.length - 1, 1),
+    ...parties.slice(1).map(({ bytes }) => bytes),
+    uint(actions.length, 1),
+    ...actions.map((action, index) => inAction(index, () => writeAction(action, indexOf(action.party)))),
+    writeMemo(fields.memo),
+    writeKeys(signers),
+  );
+  return decodeMessage(message);
+}
+
+/** Decodes the message of a transaction in format 2, so that a co-signer can inspect it. */
+export function decodeMessage(message: Uint8Array): UnsignedTransaction {
+  const unsigned = message.subarray(FORMAT_2_PREFIX.length);
+  const [version, signers = 0] = unsigned;
+  if (version !== 2 || !equal(message.subarray(0, FORMAT_2_PREFIX.length), FORMAT_2_PREFIX)) {
+    throw new DecodeError('UnknownVersion', 'the bytes are not the message of a transaction in format 2');
   }
+  return { ...decode(concat(unsigned, new Uint8Array(signers * SIGNATURE_BYTES))), message: Uint8Array.from(message) };
+}
+
+/** Signs with `signers`, and adds the co-signers' `signatures` over the message. Both may be in any order. */
+export async function signTransaction(
+  { message, signers: keys }: UnsignedTransaction,
+  signers: readonly Signer[],
+  signatures: readonly Uint8Array[] = [],
+): Promise<Transaction> {
+  const parts: Uint8Array[] = [message.subarray(FORMAT_2_PREFIX.length)];
+  for (const key of keys) {
+    const signer = signers.find(({ publicKey }) => equal(publicKey, key.bytes));
+    const signature = signer
+      ? await signChecked(signer, message)
+      : signatures.find((candidate) => verifySignature(key.bytes, message, candidate));
+    if (!signature) {
+      throw new SignerError(`${String(key)} has not signed; pass its signer, or its signature over this exact message`);
+    }
+    parts.push(signature);
+  }
+  return decodeTransaction(concat(...parts));
+}
+
+/** Decodes a signed transaction. It checks neither the signatures nor the body of a validator owner's operation. */
+export function decodeTransaction(encoded: Uint8Array): Transaction {
   const bytes = Uint8Array.from(encoded);
+  return { ...decode(bytes), bytes };
+}
+
+/** Checks every signature. In either format, only the ledger knows whether the keys may act for an account. */
+export function hasValidSignature({ signers, bytes }: Transaction): boolean {
+  const reader = new Reader(bytes);
+  const unsigned = reader.take(bytes.length - signers.length * SIGNATURE_BYTES);
+  const message = concat(bytes[0] === 2 ? FORMAT_2_PREFIX : FORMAT_1_PREFIX, unsigned);
+  return signers.every((key) => verifySignature(key.bytes, message, reader.take(SIGNATURE_BYTES)));
+}
+
+function writeHeader(start: [number, number], sender: Address | string, terms: Terms): Uint8Array {
+  checkTerms(terms.chainId, terms.expiryHeight);
+  const numbers = (['nonce', 'fee', 'expiryHeight'] as const).map((name) => uint(checkU64(terms[name], name), 8));
+  return concat(Uint8Array.from(start), utf8(terms.chainId.padEnd(32, '\0')), Address.parse(sender).bytes, ...numbers);
+}
+
+function writeMemo(memo: Memo | undefined): Uint8Array {
+  const bytes = memoBytes(memo);
+  return concat(uint(bytes.length, 2), bytes);
+}
+
+/** The sender, and then the other parties in the order of their first action. */
+function partiesOf(sender: Address | string, actions: AtomicFields['actions']): Address[] {
+  return distinct([sender, ...actions.map(({ party }) => party)]);
+}
+
+function decode(bytes: Uint8Array): Envelope & Body {
   const reader = new Reader(bytes);
   const version = reader.uint(1);
-  if (version !== 1) throw new DecodeError('UnknownVersion', `encoding version ${version} is not supported`);
-  const kind = reader.uint(1);
-  const chainId = String.fromCharCode(...reader.take(32)).replace(/\0+$/, '');
-  const sender = new Address(reader.take(32));
-  const terms = { nonce: reader.u64(), fee: reader.u64(), expiryHeight: reader.u64() };
-  const body = readBody(reader, kind);
-  reader.take(64);
+  const isFormat2 = version === 2;
+  const limit = isFormat2 ? FORMAT_2_MAX_BYTES : FORMAT_1_MAX_BYTES;
+  if (bytes.length > limit) {
+    throw new DecodeError('TooLarge', `the signed transaction has ${bytes.length} bytes; at most ${limit} are allowed`);
+  }
+  if (version !== 1 && !isFormat2) throw new DecodeError('UnknownVersion', `format ${version} is not supported`);
+  const [kindOrSigners, chainId, sender] = [reader.uint(1), reader.padded(32), new Address(reader.take(32))];
+  const terms = { chainId, nonce: reader.u64(), fee: reader.u64(), expiryHeight: reader.u64() };
+  const genesisHash = isFormat2 ? toHex(reader.take(32)) : undefined;
+  const body = isFormat2 ? readActions(reader, sender, kindOrSigners) : readBody(reader, kindOrSigners);
+  const signers = isFormat2 ? readKeys(reader, kindOrSigners) : [sender];
+  const id = toHex(sha256(concat(ID_PREFIX, isFormat2 ? reader.since(0) : bytes)));
+  reader.take(signers.length * SIGNATURE_BYTES);
   reader.end();
   checkTerms(chainId, terms.expiryHeight);
-  return { id: toHex(sha256(concat(ID_PREFIX, bytes))), bytes, chainId, sender, ...terms, ...body };
+  return { id, sender, ...terms, genesisHash, signers, ...body };
 }
 
-/** True if the sender signed the transaction. */
-export function hasValidSignature({ sender, bytes }: Transaction): boolean {
-  return verifySignature(sender.bytes, concat(SIGNING_PREFIX, bytes.subarray(0, -64)), bytes.subarray(-64));
+/** Reads the parties, the actions and the memo of format 2. */
+function readActions(reader: Reader, sender: Address, signers: number): Body {
+  const parties = [sender, ...Array.from({ length: reader.uint(1) }, () => new Address(reader.take(32)))];
+  const count = reader.uint(1);
+  checkCounts(signers, parties.length, count);
+  const actions: Action[] = [];
+  for (let index = 0; index < count; index++) {
+    const [kind, party] = [reader.uint(1), parties[reader.uint(1)]];
+    checkRule(party, `the party of action ${index} is not listed`);
+    if (OTHER_KINDS[kind - 2]) {
+      checkRule(count === 1 && parties.length === 1, "an owner's operation must be the only action, and the sender's");
+      const body = readBody(reader, kind);
+      checkRule(readMemo(reader).length === 0, "an owner's operation cannot have a memo");
+      return body;
+    }
+    actions.push(inAction(index, () => readAction(reader, kind, party)));
+  }
+  const expected = partiesOf(sender, actions);
+  const isCanonical = parties.every((party, index) => expected[index]?.equals(party));
+  checkRule(isCanonical, 'the parties must be listed once, in the order of their first action');
+  return { kind: 'Atomic', actions, memo: readMemo(reader) };
+}
+
+function readMemo(reader: Reader): Uint8Array {
+  const length = reader.uint(2);
+  checkMemoLength(length);
+  return reader.take(length);
 }
 
 function readBody(reader: Reader, kind: number): Body {
   if (kind === 1) {
-    const [recipient, amount, length] = [new Address(reader.take(32)), reader.u64(), reader.uint(2)];
-    checkMemoLength(length);
-    return { kind: 'Transfer', recipient, amount, memo: reader.take(length) };
+    return { kind: 'Transfer', recipient: new Address(reader.take(32)), amount: reader.u64(), memo: readMemo(reader) };
   }
   const other = OTHER_KINDS[kind - 2];
   if (!other) throw new DecodeError('UnknownKind', `kind ${kind} is not supported`);
   const start = reader.offset;
   reader.take(other[1] ?? reader.uint(1));
   return { kind: other[0], body: reader.since(start) };
+}
+
+function checkCounts(signers: number, parties: number, actions: number): void {
+  checkRule(signers >= 1 && signers <= 16, 'a transaction must have 1 to 16 signers');
+  checkRule(parties <= 4, 'a transaction can have at most 3 parties besides its sender');
+  checkRule(actions >= 1 && actions <= 16, 'a transaction must have 1 to 16 actions');
 }
 
 function checkMemoLength(length: number): void {

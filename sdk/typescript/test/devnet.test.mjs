@@ -2,6 +2,7 @@
 
 import { test } from 'node:test';
 
+import { assetTests } from './devnet/assets.mjs';
 import { deliveryTests } from './devnet/delivery.mjs';
 import { journalTests } from './devnet/journal.mjs';
 import { readingTests } from './devnet/reading.mjs';
@@ -13,6 +14,7 @@ test('on a devnet', { concurrency: true, timeout: 300_000 }, async (t) => {
   const devnet = await startDevnet();
   t.after(devnet.stop);
   const network = await openBank(devnet);
-  const tests = [readingTests, deliveryTests, journalTests].flatMap((suite) => Object.entries(suite(network)));
+  const suites = [readingTests, deliveryTests, journalTests, assetTests];
+  const tests = suites.flatMap((suite) => Object.entries(suite(network)));
   await Promise.all(tests.map(([name, run]) => t.test(name, run)));
 });

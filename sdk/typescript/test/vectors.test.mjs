@@ -24,7 +24,8 @@ function verify({ receipt, links, genesis, validators }) {
 
 test('the file has no section that these tests ignore', () => {
   const sections = Object.keys(vectors).filter((key) => typeof vectors[key] === 'object');
-  assert.deepEqual(sections.sort(), ['addresses', 'failures', 'receipts', 'signatures', 'transactions', 'transfers']);
+  const tested = ['addresses', 'atomic', 'failures', 'receipts', 'signatures', 'transactions', 'transfers'];
+  assert.deepEqual(sections.sort(), tested);
 });
 
 test('failures', () => assert.deepEqual(sdk.FAILURES, vectors.failures));
@@ -48,6 +49,31 @@ each('transfers', async (vector) => {
   const { bytes, id, recipient, amount, memo } = await sdk.signTransfer(signer, fields);
   assert.deepEqual([toHex(bytes), id, amount, memo], [vector.transaction, vector.id, fields.amount, fields.memo]);
   assert.ok(recipient.equals(vector.recipient));
+});
+
+function toAction(json) {
+  const revive = (name, value) => {
+    if (name === 'amount' || name === 'cap') return BigInt(value);
+    return typeof value === 'string' && value.length === 64 ? Address.parse(value) : value;
+  };
+  const { kind, party, ...fields } = JSON.parse(JSON.stringify(json), revive);
+  return { kind, party, ...(kind === 'CreateAsset' ? { definition: fields } : fields) };
+}
+
+each('atomic', async (vector) => {
+  const fields = { ...vector, actions: vector.actions.map(toAction), memo: fromHex(vector.memo) };
+  for (const name of ['nonce', 'fee', 'expiryHeight']) fields[name] = BigInt(vector[name]);
+  const unsigned = sdk.prepareAtomic({ ...fields, signers: vector.signers.toReversed() });
+  assert.deepEqual([toHex(unsigned.message), unsigned.id], [vector.message, vector.id]);
+  const decoded = sdk.decodeMessage(fromHex(vector.message));
+  for (const name of ['actions', 'memo', 'genesisHash']) assert.deepEqual(decoded[name], fields[name]);
+  assert.deepEqual(decoded.signers.map(({ hex }) => hex), vector.signers);
+
+  const [remote, ...local] = vector.secretKeys.map((key) => sdk.secretKeySigner(fromHex(key)));
+  const signed = await sdk.signTransaction(unsigned, local, [await remote.sign(decoded.message)]);
+  assert.deepEqual([toHex(signed.bytes), signed.id], [vector.transaction, vector.id]);
+  const missing = new RegExp(`${new Address(remote.publicKey)} has not signed`);
+  await assert.rejects(sdk.signTransaction(unsigned, local, [await remote.sign(signed.bytes)]), missing);
 });
 
 each('transactions.valid', (vector) => {

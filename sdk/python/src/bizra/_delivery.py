@@ -128,6 +128,8 @@ class Delivery:
         reasons = {error.reason for error in rejections.values()}
         if reasons.intersection(_NONCE_USED):
             return self._handle_used_nonce(payment, rejections, chain)
+        if "Unauthorized" in reasons:
+            return self._handle_unauthorized(payment, rejections, is_lowest, chain)
         if reasons & {"NonceTaken", "NonceTooHigh"}:
             return False
         version = payment.current_versions()[-1]
@@ -144,13 +146,33 @@ class Delivery:
             self._issuer.sign_again(payment, current_chain, cancels)
         return False
 
-    def _handle_used_nonce(self, payment: Payment, rejections: _Rejections, chain: Callable[[], Chain]) -> bool:
+    def _handle_unauthorized(
+        self, payment: Payment, rejections: _Rejections, is_lowest: bool, chain: Callable[[], Chain]
+    ) -> bool:
+        """The payment may have been applied before the keys changed, or may be applied after they change again."""
+        if self._finish_if_executed(payment):
+            return True
+        version, error = next(item for item in rejections.items() if item[1].reason == "Unauthorized")
+        if set(version.transaction.signers) != self._issuer.keys:
+            current_chain = chain()
+            with self._issuer.lock:
+                self._issuer.sign_again(payment, current_chain, version.cancels)
+        elif is_lowest:
+            raise RequestError(error.reason, f"{error.detail}; open the journal with the account's current keys")
+        return False
+
+    def _finish_if_executed(self, payment: Payment) -> bool:
         for version in payment.versions:
             if receipt := self._client.poll_receipt(version.transaction.id):
                 self._finish(payment, version, receipt)
                 return True
-        if pruned := next((error for error in rejections.values() if error.reason == "Pruned"), None):
-            self._queue.finish(payment, OutcomeUnknown("Pruned", pruned.detail, payment.id))
+        return False
+
+    def _handle_used_nonce(self, payment: Payment, rejections: _Rejections, chain: Callable[[], Chain]) -> bool:
+        if self._finish_if_executed(payment):
+            return True
+        if doubt := next((error for error in rejections.values() if error.reason in ("Pruned", "Unauthorized")), None):
+            self._queue.finish(payment, OutcomeUnknown(doubt.reason, doubt.detail, payment.id))
             return True
         if [error.reason for error in rejections.values()] != ["NonceTooLow"] * len(payment.versions):
             return False

@@ -4,6 +4,7 @@ The curve arithmetic does not run in constant time. It must only ever see public
 """
 
 import hashlib
+from functools import lru_cache
 
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
@@ -44,6 +45,13 @@ def is_safe_key(public_key: bytes) -> bool:
     """Returns false if no key can sign for this public key, or if anyone can."""
     point = _decode(public_key)
     return point is not None and not _has_small_order(point)
+
+
+@lru_cache(maxsize=256)  # A journal repeats the same few signers.
+def is_small_order(public_key: bytes) -> bool:
+    """Returns whether anyone can sign for this public key."""
+    point = _decode(public_key)
+    return point is not None and _has_small_order(point)
 
 
 def _decode(encoded: bytes) -> _Point | None:

@@ -44,12 +44,13 @@ def u64(value: int) -> bytes:
     return value.to_bytes(8, "big")
 
 
-def check_u64(name: str, value: object) -> None:
+def check_unsigned(name: str, value: object, bits: int = 64) -> int:
     """Checks an argument of the public API."""
     if not isinstance(value, int) or isinstance(value, bool):
         raise TypeError(f"{name} must be an int, not {type(value).__name__}")
-    if not 0 <= value < 2**64:
-        raise ValueError(f"{name} must be between 0 and 2**64 - 1")
+    if not 0 <= value < 2**bits:
+        raise ValueError(f"{name} must be between 0 and 2**{bits} - 1")
+    return value
 
 
 def parse_json(document: str | bytes) -> Any:
@@ -84,6 +85,12 @@ def as_list(value: object) -> list[Any]:
 def as_text(value: object) -> str:
     if not isinstance(value, str):
         raise ValueError(f"expected a string, not {value!r:.80}")  # noqa: TRY004 (invalid data)
+    return value
+
+
+def as_bool(value: object) -> bool:
+    if not isinstance(value, bool):
+        raise ValueError(f"expected true or false, not {value!r:.80}")  # noqa: TRY004 (invalid data)
     return value
 
 

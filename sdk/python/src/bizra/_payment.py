@@ -1,17 +1,17 @@
 """A payment, its signed versions, and the component that signs and journals each version."""
 
-import secrets
 import threading
+from collections.abc import Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 
+from .actions import COIN, Pay
+from .address import Address
 from .errors import JournalError, NotApplied
 from .journal import Journal, JournalEntry
 from .responses import Chain, Receipt
 from .signer import Signer
-from .transaction import Transaction, Transfer
-
-_EXPIRY_BLOCKS = 10_000
+from .transaction import Atomic, Transaction, Transfer
 
 
 @dataclass(frozen=True)
@@ -27,6 +27,7 @@ class Payment:
     """All `versions` have one nonce, so at most one of them is executed. `fee` is None for the chain's minimum."""
 
     id: str
+    asset: int
     transfer: Transfer
     fee: int | None
     versions: list[Version] = field(default_factory=list)
@@ -52,10 +53,11 @@ class Payment:
 class Issuer:
     """Assigns nonces, and returns no version to its caller before the journal has it. Callers hold `lock`."""
 
-    def __init__(self, signer: Signer, journal: Journal | None) -> None:
+    def __init__(self, account: Address, signers: Sequence[Signer], journal: Journal | None) -> None:
         self.lock = threading.Lock()
         self.next_nonce = 0
-        self._signer = signer
+        self.keys = {signer.address for signer in signers}
+        self._account, self._signers = account, signers
         self._journal = journal
 
     def restore(self) -> dict[str, Payment]:
@@ -75,14 +77,23 @@ class Issuer:
     def sign_again(self, payment: Payment, chain: Chain, cancels: str | None) -> None:
         self._sign(payment, chain, payment.nonce, cancels)
 
+    def needs_format_2(self, asset: int) -> bool:
+        return asset != COIN or self.keys != {self._account}
+
     def _sign(self, payment: Payment, chain: Chain, nonce: int, cancels: str | None) -> None:
-        transfer, fee = (
-            (payment.transfer, payment.fee) if cancels is None else (Transfer(self._signer.address, 0), None)
-        )
-        # Without the random part, equal payments from two processes would be one transaction with one receipt.
-        expiry_height = chain.finalized_height + _EXPIRY_BLOCKS - secrets.randbelow(_EXPIRY_BLOCKS // 4 + 1)
+        asset, transfer, fee = payment.asset, payment.transfer, payment.fee
+        if cancels is not None:
+            asset, transfer, fee = COIN, Transfer(self._account, 0), None
         fee = chain.minimum_fee if fee is None else fee
-        signed = transfer.sign(self._signer, chain_id=chain.chain_id, nonce=nonce, fee=fee, expiry_height=expiry_height)
+        terms = {"nonce": nonce, "fee": fee, "expiry_height": chain.choose_expiry_height()}
+        if self.needs_format_2(asset):
+            body = Atomic([Pay(self._account, asset, transfer.recipient, transfer.amount)], transfer.memo)
+            unsigned = body.prepare(
+                self._account, self.keys, chain_id=chain.chain_id, genesis_hash=chain.genesis_hash, **terms
+            )
+            signed = unsigned.sign(*self._signers)
+        else:
+            signed = transfer.sign(self._signers[0], chain_id=chain.chain_id, **terms)
         if self._journal is not None:
             try:
                 self._journal.append(JournalEntry(payment.id, signed.encoded, cancels))
@@ -93,16 +104,19 @@ class Issuer:
 
     def _restore(self, entry: JournalEntry, payments: dict[str, Payment]) -> None:
         transaction = Transaction.decode(entry.transaction)
-        transfer, payment = transaction.body, payments.get(entry.id)
+        asset, transfer, payment = COIN, transaction.body, payments.get(entry.id)
+        match transfer:
+            case Atomic([Pay() as pay], memo) if pay.party == transaction.sender:
+                asset, transfer = pay.asset, Transfer(pay.recipient, pay.amount, memo)
         if not isinstance(transfer, Transfer) or not transaction.has_valid_signature():
             raise ValueError(f"payment {entry.id!r} is not a correctly signed transfer")
-        if transaction.sender != self._signer.address:
+        if transaction.sender != self._account:
             raise ValueError(f"payment {entry.id!r} is from another sender, {transaction.sender}")
         if entry.cancels is None:
             # The journal does not say whether the caller chose the fee, so it is not raised until `pay` allows it.
-            payment = payments.setdefault(entry.id, Payment(entry.id, transfer, transaction.fee))
-            if payment.transfer != transfer:
-                raise ValueError(f"the versions of payment {entry.id!r} differ in recipient, amount or memo")
+            payment = payments.setdefault(entry.id, Payment(entry.id, asset, transfer, transaction.fee))
+            if (payment.asset, payment.transfer) != (asset, transfer):
+                raise ValueError(f"the versions of payment {entry.id!r} differ in recipient, asset, amount or memo")
             payment.fee = transaction.fee
         elif payment is None or payment.nonce != transaction.nonce:
             raise ValueError(f"the cancellation of {entry.id!r} follows no payment with its nonce")

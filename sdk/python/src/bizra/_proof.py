@@ -38,6 +38,16 @@ FAILURES = (
     "FeeRequired",
     "AdmissionByStake",
     "AccountLimitReached",
+    "PartyUnauthorized",
+    "UnknownAsset",
+    "RoleRequired",
+    "PowerDisabled",
+    "AssetPaused",
+    "HolderFrozen",
+    "HolderNotAllowed",
+    "CapExceeded",
+    "NewKeyUnsigned",
+    "EntryChargeUnpaid",
 )
 
 

@@ -5,19 +5,21 @@ import math
 import os
 import re
 import time
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Generator, Iterable, Iterator
+from contextlib import closing
 from typing import Any, TypeVar
 from urllib.parse import urlencode
 
 from ._consensus import decode_headers
-from ._encoding import as_bytes, as_integer, as_text
+from ._encoding import as_bytes, as_integer, as_text, check_unsigned
 from ._http import Transport, bad_response
 from ._retry import READ_RETRY_SECONDS, Backoff
+from .actions import Action
 from .address import Address
 from .errors import RequestError
 from .events import Event, Position, subscribe
-from .responses import Account, Chain, Receipt
-from .transaction import Transaction
+from .responses import Account, AccountKeys, Asset, Chain, Holding, Receipt
+from .transaction import Atomic, Transaction, UnsignedTransaction
 
 _T = TypeVar("_T")
 _WAIT_MAX_SECONDS = 5.0
@@ -29,6 +31,8 @@ class Client:
     `token` is a gateway token, or a function that returns one for each request. `ca_file` is a PEM file that replaces
     the system's CAs. `timeout` is the deadline of each request, in seconds. A failure raises `RequestError`; queries
     first retry transient failures for about 10 seconds.
+
+    A query with `height` reads the state after that block. With `min_height`, the node must have reached that block.
     """
 
     def __init__(
@@ -55,9 +59,68 @@ class Client:
         """Returns the state of the chain, from a node that has reached `min_height`."""
         return self._read(f"/v1/chain?minHeight={min_height:d}", Chain.from_json)
 
-    def account(self, address: Address | str, *, min_height: int = 0) -> Account:
-        """Returns an account, from a node that has reached `min_height`. An unknown account has a balance of 0."""
-        return self._read(f"/v1/accounts/{Address.parse(address).hex()}?minHeight={min_height:d}", Account.from_json)
+    def account(self, address: Address | str, *, height: int | None = None, min_height: int = 0) -> Account:
+        """Returns an account. An unknown account has a balance of 0."""
+        return self._read(f"/v1/accounts/{Address.parse(address).hex()}?{_at(height, min_height)}", Account.from_json)
+
+    def keys(self, address: Address | str, *, height: int | None = None, min_height: int = 0) -> AccountKeys:
+        """Returns an account's keys. An account that never set any has its address as its only key."""
+        path = f"/v1/accounts/{Address.parse(address).hex()}/keys"
+        return self._read(f"{path}?{_at(height, min_height)}", AccountKeys.from_json)
+
+    def asset(self, asset: int, *, height: int | None = None, min_height: int = 0) -> Asset:
+        """Returns an issued asset. If none has this number, the error's reason is `NotFound`."""
+        return self._read(f"{_asset_path(asset)}?{_at(height, min_height)}", Asset.from_json)
+
+    def assets(self, *, after: int = 0, min_height: int = 0) -> Iterator[Asset]:
+        """Yields all issued assets whose number is above `after`, in order."""
+
+        def convert(body: Any) -> list[Asset]:
+            return [Asset.from_json(asset | {"height": body["height"]}) for asset in body["assets"]]
+
+        while page := self._read(f"/v1/assets?after={after:d}&minHeight={min_height:d}", convert):
+            yield from page
+            after = page[-1].asset
+
+    def holding(self, asset: int, address: Address | str, *, height: int | None = None, min_height: int = 0) -> Holding:
+        """Returns an account's holding of an issued asset. An account that never held it has a balance of 0."""
+        path = f"{_asset_path(asset)}/holdings/{Address.parse(address).hex()}"
+        return self._read(f"{path}?{_at(height, min_height)}", Holding.from_json)
+
+    def created_assets(self, receipt: Receipt) -> list[int]:
+        """Returns the numbers of the assets that a transaction created, in the order of its actions."""
+        numbers = []
+        with closing(self.events(start=f"{receipt.height}:0", types=["AssetCreated", "BlockFinalized"])) as events:
+            while (event := next(events)).type == "AssetCreated":
+                if event.fields["transactionId"] == receipt.transaction_id:
+                    numbers.append(as_integer(event.fields["asset"]))
+        return numbers
+
+    def prepare(
+        self,
+        sender: Address | str,
+        actions: Iterable[Action],
+        *,
+        signers: Iterable[Address | str],
+        memo: bytes | str = b"",
+        fee: int | None = None,
+        nonce: int | None = None,
+        expiry_height: int | None = None,
+    ) -> UnsignedTransaction:
+        """Builds an atomic transaction for this chain, which all keys in `signers` must then sign.
+
+        The defaults are the minimum fee, the sender's next nonce, and an expiry 7,500 to 10,000 blocks ahead.
+        """
+        chain = self.chain()
+        return Atomic(actions, memo).prepare(
+            sender,
+            signers,
+            chain_id=chain.chain_id,
+            genesis_hash=chain.genesis_hash,
+            nonce=self.account(sender).next_nonce if nonce is None else nonce,
+            fee=chain.minimum_fee if fee is None else fee,
+            expiry_height=chain.choose_expiry_height() if expiry_height is None else expiry_height,
+        )
 
     def submit(self, transaction: Transaction) -> None:
         """Submits a transaction and returns when it is admitted. This does not retry; `Wallet.pay` does."""
@@ -166,6 +229,14 @@ class Client:
                 if not error.transient and error.reason not in awaited:
                     raise
                 backoff.sleep_or_raise(error)
+
+
+def _at(height: int | None, min_height: int) -> str:
+    return f"minHeight={min_height:d}" + ("" if height is None else f"&height={height:d}")
+
+
+def _asset_path(asset: int) -> str:
+    return f"/v1/assets/{check_unsigned('asset', asset, bits=32)}"
 
 
 def _transaction_path(transaction_id: str) -> str:

@@ -18,7 +18,7 @@ class JournalError(BizraError):
 
 
 class PaymentConflict(BizraError, ValueError):
-    """The ID belongs to a payment with another recipient, amount or memo."""
+    """The ID belongs to a payment with another recipient, asset, amount or memo."""
 
 
 class _ReasonedError(BizraError):

@@ -8,6 +8,20 @@ from typing import Any, NamedTuple
 from ._encoding import as_bytes, as_decimal, as_integer, as_text, parse_json
 from ._http import RESPONSE_MAX_BYTES, Transport, bad_response, problem_error
 from ._retry import READ_RETRY_SECONDS, Backoff
+from .actions import (
+    COIN,
+    Action,
+    AssetDefinition,
+    Burn,
+    Clawback,
+    CreateAsset,
+    Mint,
+    Pay,
+    Roles,
+    SetAsset,
+    SetHolder,
+    SetKeys,
+)
 from .address import Address
 from .errors import RequestError
 from .transaction import Transfer
@@ -45,7 +59,43 @@ class Event:
         if self.type != "Transferred":
             return None
         recipient = Address.parse(self.fields["recipient"])
-        return Transfer(recipient, as_decimal(self.fields["amount"]), as_bytes(self.fields.get("memo", "")))
+        return Transfer(recipient, as_decimal(self.fields["amount"]), self.memo)
+
+    @property
+    def memo(self) -> bytes:
+        return as_bytes(self.fields.get("memo", ""))
+
+    @property
+    def effect(self) -> Action | None:
+        """The applied action that the event reports, if any. Every `Transferred` event is a `Pay` of the coin."""
+        fields = self.fields
+        asset, amount = fields.get("asset", COIN), as_decimal(fields.get("amount", "0"))
+
+        def address(name: str) -> Address:
+            return Address.parse(fields[name])
+
+        match self.type:
+            case "Transferred" | "AssetTransferred":
+                return Pay(address("account"), asset, address("recipient"), amount)
+            case "AssetCreated":
+                return CreateAsset(address("account"), AssetDefinition.from_json(fields["definition"]))
+            case "AssetMinted":
+                return Mint(address("account"), asset, address("recipient"), amount)
+            case "AssetBurned":
+                return Burn(address("account"), asset, amount)
+            case "HolderUpdated":
+                return SetHolder(
+                    address("account"), asset, address("holder"), fields.get("allowed"), fields.get("frozen")
+                )
+            case "AssetClawedBack":
+                return Clawback(address("account"), asset, address("holder"), address("recipient"), amount)
+            case "AssetUpdated":
+                roles = {name: Address.parse(role) for name in Roles._fields if (role := fields["roles"].get(name))}
+                return SetAsset(address("account"), asset, **roles, paused=fields.get("paused"))
+            case "KeysUpdated":
+                keys = fields["keys"]
+                return SetKeys(address("account"), keys["threshold"], tuple(map(Address.parse, keys["keys"])))
+        return None
 
 
 def subscribe(transport: Transport, path: str, last: Position | None, follow: bool) -> Generator[Event, None, None]:

@@ -45,6 +45,8 @@ def verify_receipt(receipt: str | bytes, validators: ValidatorList, links: str |
 
     if (genesis_hash, transaction.chain_id) != (validators.genesis_hash, validators.chain_id):
         raise InvalidReceipt("WrongChain", "the receipt and the validator list are from different chains")
+    if transaction.genesis_hash not in (None, genesis_hash.hex()):
+        raise InvalidReceipt("WrongChain", "the transaction was signed for a chain with another genesis")
 
     try:
         if proof.transaction_id.hex() != transaction.id:
@@ -53,6 +55,10 @@ def verify_receipt(receipt: str | bytes, validators: ValidatorList, links: str |
             raise ValueError("the first header does not commit to this outcome")
     except ValueError as error:
         raise InvalidReceipt("InvalidProof", str(error)) from error
+
+    # In format 2, the proven ID does not cover the signatures.
+    if transaction.genesis_hash is not None and not transaction.has_valid_signature():
+        raise InvalidReceipt("InvalidSignature", "a signature of the transaction is invalid")
 
     if any(child.parent != parent.hash for parent, child in pairwise(blocks)):
         raise InvalidReceipt("InvalidHeaders", "the headers do not form a chain")

@@ -16,7 +16,7 @@ _KEY_FILE_MAX_BYTES = 1024
 
 
 class Signer:
-    """Signs for one account. `sign` maps a message to its plain (not prehashed) 64-byte Ed25519 signature."""
+    """Signs with one key. `sign` maps a message to its plain (not prehashed) 64-byte Ed25519 signature."""
 
     def __init__(self, public_key: bytes | str | Address, sign: Callable[[bytes], bytes]) -> None:
         self.address = Address(public_key) if isinstance(public_key, bytes) else Address.parse(public_key)

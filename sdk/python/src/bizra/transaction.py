@@ -2,19 +2,25 @@
 
 import re
 import struct
+from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import IntEnum
 
 from . import _ed25519
-from ._encoding import Reader, check_u64, sha256
+from ._action_codec import kind_of, read_action, read_keys, require, write_body, write_keys
+from ._encoding import Reader, check_unsigned, sha256
+from .actions import Action
 from .address import Address
-from .errors import DecodeError
+from .errors import DecodeError, SignerError
 from .signer import Signer
 
-_TRANSACTION_MAX_BYTES = 708
+_FORMAT_1_MAX_BYTES = 708
+_FORMAT_2_MAX_BYTES = 2000
+_SIGNATURE_BYTES = 64
 _MEMO_MAX_BYTES = 512
 _CHAIN_ID = re.compile("[a-z0-9-]{1,32}")
-_SIGNING_PREFIX = b"bizra/v1/transaction\0"
+_HEADER = struct.Struct(">B32s32sQQQ")
+_SIGNING_PREFIXES = {1: b"bizra/v1/transaction\0", 2: b"bizra/v2/transaction\0"}
 
 
 class Kind(IntEnum):
@@ -32,6 +38,8 @@ class Kind(IntEnum):
     UpdateParameters = 10
     ApproveValidator = 11
     UpdatePolicy = 12
+    # This number is never encoded, because each action has its own kind.
+    Atomic = 256
 
 
 # The kinds whose bodies have a fixed size.
@@ -47,34 +55,58 @@ class Transfer:
     memo: bytes
 
     def __init__(self, recipient: Address | str, amount: int, memo: bytes | str = b"") -> None:
-        check_u64("amount", amount)
-        memo = memo.encode() if isinstance(memo, str) else memo
-        if not isinstance(memo, bytes):
-            raise TypeError(f"memo must be a str or bytes, not {type(memo).__name__}")
-        if len(memo) > _MEMO_MAX_BYTES:
-            raise ValueError(f"a memo may have at most {_MEMO_MAX_BYTES} bytes, not {len(memo)}")
+        check_unsigned("amount", amount)
         object.__setattr__(self, "recipient", Address.parse(recipient))
         object.__setattr__(self, "amount", amount)
-        object.__setattr__(self, "memo", memo)
+        object.__setattr__(self, "memo", _memo_bytes(memo))
 
     def sign(self, signer: Signer, *, chain_id: str, nonce: int, fee: int, expiry_height: int) -> "Transaction":
         """Signs this transfer without contacting a node."""
-        for name, value in (("nonce", nonce), ("fee", fee), ("expiry_height", expiry_height)):
-            check_u64(name, value)
-        if expiry_height == 0:
-            raise ValueError("expiry_height must not be 0")
-        if not _CHAIN_ID.fullmatch(chain_id):
-            raise ValueError("chain_id must be 1 to 32 characters from a-z, 0-9 and -")
-        sender = signer.address.public_key
-        unsigned = struct.pack(">BB32s32sQQQ", 1, Kind.Transfer, chain_id.encode(), sender, nonce, fee, expiry_height)
+        unsigned = b"\1" + _write_header(Kind.Transfer, chain_id, signer.address, nonce, fee, expiry_height)
         unsigned += struct.pack(">32sQH", self.recipient.public_key, self.amount, len(self.memo)) + self.memo
-        return Transaction.decode(unsigned + signer.sign(_SIGNING_PREFIX + unsigned))
+        return Transaction.decode(unsigned + signer.sign(_SIGNING_PREFIXES[1] + unsigned))
+
+
+@dataclass(frozen=True, init=False)
+class Atomic:
+    """The body of a transaction that performs all of its 1 to 16 actions in order, or none."""
+
+    actions: tuple[Action, ...]
+    memo: bytes
+
+    def __init__(self, actions: Iterable[Action], memo: bytes | str = b"") -> None:
+        object.__setattr__(self, "actions", tuple(actions))
+        object.__setattr__(self, "memo", _memo_bytes(memo))
+
+    def prepare(
+        self,
+        sender: Address | str,
+        signers: Iterable[Address | str],
+        *,
+        chain_id: str,
+        genesis_hash: str,
+        nonce: int,
+        fee: int,
+        expiry_height: int,
+    ) -> "UnsignedTransaction":
+        """Encodes the actions in format 2 without contacting a node. All keys in `signers` must then sign."""
+        if not re.fullmatch("[0-9a-fA-F]{64}", genesis_hash):
+            raise ValueError("genesis_hash must be 64 hex digits")
+        sender, keys = Address.parse(sender), set(map(Address.parse, signers))
+        kinds = [kind_of(action) for action in self.actions]
+        parties = _parties(sender, self.actions)
+        _check_counts(len(keys), len(parties), len(kinds))
+        parts = [_SIGNING_PREFIXES[2], b"\2", _write_header(len(keys), chain_id, sender, nonce, fee, expiry_height)]
+        parts += [bytes.fromhex(genesis_hash), bytes([len(parties) - 1]), *(party.public_key for party in parties[1:])]
+        parts.append(bytes([len(kinds)]))
+        for kind, action in zip(kinds, self.actions, strict=True):
+            parts += [bytes([kind, parties.index(Address.parse(action.party))]), write_body(action)]
+        parts += [len(self.memo).to_bytes(2, "big"), self.memo, write_keys(keys)]
+        return UnsignedTransaction.decode(b"".join(parts))
 
 
 @dataclass(frozen=True)
-class Transaction:
-    """A signed transaction. `body` is a `Transfer`, or the unchecked bytes of another kind."""
-
+class _Fields:
     id: str
     kind: Kind
     chain_id: str
@@ -82,45 +114,160 @@ class Transaction:
     nonce: int
     fee: int
     expiry_height: int
-    body: Transfer | bytes
+    # A validator owner's operation or vote is left as unchecked bytes.
+    body: Transfer | Atomic | bytes
+    # None in format 1.
+    genesis_hash: str | None
+    # The keys that sign, in the order of their signatures.
+    signers: tuple[Address, ...]
+
+
+@dataclass(frozen=True)
+class Transaction(_Fields):
+    """A signed transaction in format 1 or 2."""
+
     encoded: bytes
 
     @classmethod
     def decode(cls, encoded: bytes) -> "Transaction":
-        """Decodes a transaction without verifying its signature, or raises `DecodeError`."""
-        if len(encoded) > _TRANSACTION_MAX_BYTES:
-            raise DecodeError("TooLarge", f"a transaction may have at most {_TRANSACTION_MAX_BYTES} bytes")
-        encoded = bytes(encoded)
-        reader = Reader(encoded)
-        if (version := reader.integer(1)) != 1:
-            raise DecodeError("UnknownVersion", f"encoding version {version} is not supported")
-        kind, padded_chain_id, sender, nonce, fee, expiry_height = struct.unpack(">B32s32sQQQ", reader.take(89))
-        body = _read_body(reader, kind)
-        reader.take(64)
-        reader.finish()
-        chain_id = padded_chain_id.rstrip(b"\0").decode("latin-1")
-        if not _CHAIN_ID.fullmatch(chain_id):
-            raise DecodeError("MalformedChainId", "a chain ID must be 1 to 32 characters from a-z, 0-9 and -")
-        if expiry_height == 0:
-            raise DecodeError("ZeroExpiryHeight", "the expiry height must not be 0")
-        id = sha256(b"bizra/v1/transaction-id\0", encoded).hex()
-        return cls(id, Kind(kind), chain_id, Address(sender), nonce, fee, expiry_height, body, encoded)
+        """Decodes a transaction without verifying its signatures, or raises `DecodeError`."""
+        encoded = bytes(memoryview(encoded))
+        return cls(**vars(_decode(encoded)), encoded=encoded)
 
     @property
     def message(self) -> bytes:
-        """The bytes that the sender signed."""
-        return _SIGNING_PREFIX + self.encoded[:-64]
+        """The bytes that each signer signed."""
+        return _SIGNING_PREFIXES[self.encoded[0]] + self.encoded[: -_SIGNATURE_BYTES * len(self.signers)]
 
     def has_valid_signature(self) -> bool:
-        return _ed25519.verify(self.sender.public_key, self.message, self.encoded[-64:])
+        """Checks every signature. In either format, only the ledger knows whether the keys may act for an account."""
+        signatures = Reader(self.encoded[-_SIGNATURE_BYTES * len(self.signers) :])
+        return all(
+            _ed25519.verify(key.public_key, self.message, signatures.take(_SIGNATURE_BYTES)) for key in self.signers
+        )
+
+
+@dataclass(frozen=True)
+class UnsignedTransaction(_Fields):
+    """A transaction in format 2 whose `message` each of its `signers` must sign. Signing does not change its `id`."""
+
+    message: bytes
+
+    @classmethod
+    def decode(cls, message: bytes) -> "UnsignedTransaction":
+        """Decodes a message, so that a co-signer can inspect it, or raises `DecodeError`."""
+        message = bytes(memoryview(message))
+        if not message.startswith(_SIGNING_PREFIXES[2] + b"\2"):
+            raise DecodeError("UnknownVersion", "the bytes are not the message of a transaction in format 2")
+        unsigned = message.removeprefix(_SIGNING_PREFIXES[2])
+        signers = Reader(unsigned[1:]).integer(1)
+        return cls(**vars(_decode(unsigned + bytes(_SIGNATURE_BYTES * signers))), message=message)
+
+    def sign(self, *signers: Signer, signatures: Iterable[bytes] = ()) -> Transaction:
+        """Signs with `signers`, and adds the co-signers' `signatures` over `message`. Both may be in any order."""
+        local, others = {signer.address: signer for signer in signers}, list(signatures)
+
+        def signature_of(key: Address) -> bytes:
+            if key in local:
+                return local[key].sign(self.message)
+            for signature in others:
+                if _ed25519.verify(key.public_key, self.message, signature):
+                    return signature
+            raise SignerError(f"{key} has not signed; pass its signer, or its signature over this exact message")
+
+        unsigned = self.message.removeprefix(_SIGNING_PREFIXES[2])
+        return Transaction.decode(unsigned + b"".join(map(signature_of, self.signers)))
+
+
+def _memo_bytes(memo: bytes | str) -> bytes:
+    memo = memo.encode() if isinstance(memo, str) else memo
+    if not isinstance(memo, bytes):
+        raise TypeError(f"memo must be a str or bytes, not {type(memo).__name__}")
+    if len(memo) > _MEMO_MAX_BYTES:
+        raise ValueError(f"a memo may have at most {_MEMO_MAX_BYTES} bytes, not {len(memo)}")
+    return memo
+
+
+def _write_header(
+    kind_or_signers: int, chain_id: str, sender: Address, nonce: int, fee: int, expiry_height: int
+) -> bytes:
+    for name, value in (("nonce", nonce), ("fee", fee), ("expiry_height", expiry_height)):
+        check_unsigned(name, value)
+    if expiry_height == 0:
+        raise ValueError("expiry_height must not be 0")
+    if not _CHAIN_ID.fullmatch(chain_id):
+        raise ValueError("chain_id must be 1 to 32 characters from a-z, 0-9 and -")
+    return _HEADER.pack(kind_or_signers, chain_id.encode(), sender.public_key, nonce, fee, expiry_height)
+
+
+def _parties(sender: Address, actions: Iterable[Action]) -> list[Address]:
+    """Returns the sender, and then the other parties in the order of their first action."""
+    return list(dict.fromkeys([sender, *(Address.parse(action.party) for action in actions)]))
+
+
+def _check_counts(signers: int, parties: int, actions: int) -> None:
+    require(1 <= signers <= 16, "a transaction must have 1 to 16 signers")
+    require(parties <= 4, "a transaction can have at most 3 parties besides its sender")
+    require(1 <= actions <= 16, "a transaction must have 1 to 16 actions")
+
+
+def _decode(encoded: bytes) -> _Fields:
+    reader = Reader(encoded)
+    version = reader.integer(1)
+    if len(encoded) > (limit := _FORMAT_2_MAX_BYTES if version == 2 else _FORMAT_1_MAX_BYTES):
+        raise DecodeError("TooLarge", f"the signed transaction has {len(encoded)} bytes; at most {limit} are allowed")
+    if version not in _SIGNING_PREFIXES:
+        raise DecodeError("UnknownVersion", f"encoding version {version} is not supported")
+    kind_or_signers, padded_chain_id, key, nonce, fee, expiry_height = _HEADER.unpack(reader.take(_HEADER.size))
+    sender = Address(key)
+    if version == 2:
+        genesis_hash = reader.take(32).hex()
+        kind, body = _read_actions(reader, sender, kind_or_signers)
+        signers = read_keys(reader, kind_or_signers)
+    else:
+        genesis_hash, kind, body, signers = None, kind_or_signers, _read_body(reader, kind_or_signers), (sender,)
+    id = sha256(b"bizra/v1/transaction-id\0", reader.since(0) if version == 2 else encoded).hex()
+    reader.take(_SIGNATURE_BYTES * len(signers))
+    reader.finish()
+    chain_id = padded_chain_id.rstrip(b"\0").decode("latin-1")
+    if not _CHAIN_ID.fullmatch(chain_id):
+        raise DecodeError("MalformedChainId", "a chain ID must be 1 to 32 characters from a-z, 0-9 and -")
+    if expiry_height == 0:
+        raise DecodeError("ZeroExpiryHeight", "the expiry height must not be 0")
+    return _Fields(id, Kind(kind), chain_id, sender, nonce, fee, expiry_height, body, genesis_hash, signers)
+
+
+def _read_actions(reader: Reader, sender: Address, signers: int) -> tuple[int, Transfer | Atomic | bytes]:
+    """Reads the parties, the actions and the memo of format 2. Returns the transaction's kind and body."""
+    parties = [sender, *(Address(reader.take(32)) for _ in range(reader.integer(1)))]
+    count = reader.integer(1)
+    _check_counts(signers, len(parties), count)
+    actions = []
+    for index in range(count):
+        try:
+            kind, party = reader.take(2)
+            require(party < len(parties), "its party is not listed")
+            if Kind.ReserveStake <= kind <= Kind.UpdatePolicy:
+                require(count == len(parties) == 1, "an owner's operation must be the only action, and the sender's")
+                body = _read_body(reader, kind)
+                require(not _read_memo(reader), "an owner's operation cannot have a memo")
+                return kind, body
+            actions.append(read_action(reader, kind, parties[party]))
+        except DecodeError as error:
+            raise DecodeError(error.reason, f"action {index}: {error.detail}") from None
+    require(parties == _parties(sender, actions), "the parties must be listed once, in the order of their first action")
+    return Kind.Atomic, Atomic(actions, _read_memo(reader))
+
+
+def _read_memo(reader: Reader) -> bytes:
+    if (size := reader.integer(2)) > _MEMO_MAX_BYTES:
+        raise DecodeError("MemoTooLong", f"a memo may have at most {_MEMO_MAX_BYTES} bytes, not {size}")
+    return reader.take(size)
 
 
 def _read_body(reader: Reader, kind: int) -> Transfer | bytes:
     if kind == Kind.Transfer:
-        recipient, amount, memo_bytes = struct.unpack(">32sQH", reader.take(42))
-        if memo_bytes > _MEMO_MAX_BYTES:
-            raise DecodeError("MemoTooLong", f"a memo may have at most {_MEMO_MAX_BYTES} bytes, not {memo_bytes}")
-        return Transfer(Address(recipient), amount, reader.take(memo_bytes))
+        return Transfer(Address(reader.take(32)), reader.integer(8), _read_memo(reader))
     if kind == Kind.RegisterValidator:
         length = reader.take(1)
         return length + reader.take(length[0])

@@ -5,13 +5,15 @@ import os
 import threading
 import time
 import uuid
+from collections.abc import Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 
 from . import _ed25519
 from ._delivery import Delivery
-from ._encoding import check_u64
+from ._encoding import check_unsigned
 from ._payment import Issuer, Payment
 from ._queue import Queue, resolve
+from .actions import COIN, KEYS_MAX
 from .address import Address
 from .client import Client
 from .errors import AddressError, JournalError, NotApplied, OutcomeUnknown, PaymentConflict, RequestError, SignerError
@@ -24,7 +26,10 @@ _REFRESH_SECONDS = 10
 
 
 class Wallet:
-    """Pays from the signer's account. It is thread-safe.
+    """Pays from one account. It is thread-safe.
+
+    `account` defaults to the signer's address. For an account that has set its keys, give its address and as many
+    signers as its threshold requires. All of them sign every payment.
 
     `journal` is a `Journal` or the path of a journal file. Without one, a payment's ID is forgotten when the process
     ends. With `trust_node`, a payment is signed with a new nonce if the node says that another transaction used its
@@ -34,17 +39,21 @@ class Wallet:
     def __init__(
         self,
         client: Client,
-        signer: Signer,
+        signer: Signer | Iterable[Signer],
         *,
+        account: Address | str | None = None,
         journal: Journal | str | os.PathLike[str] | None = None,
         trust_node: bool = False,
     ) -> None:
-        self.address = signer.address
+        signers = list(signer) if isinstance(signer, Iterable) else [signer]
+        if not 1 <= len(signers) <= (1 if account is None else KEYS_MAX):
+            raise ValueError(f"a wallet needs one signer, or an account and 1 to {KEYS_MAX} signers")
+        self.address = signers[0].address if account is None else Address.parse(account)
         self._client = client
         self._file: FileJournal | None = None
         if isinstance(journal, str | os.PathLike):
             journal = self._file = FileJournal(journal)
-        self._issuer = Issuer(signer, journal)
+        self._issuer = Issuer(self.address, signers, journal)
         try:
             self._payments = self._issuer.restore()
         except BaseException:
@@ -69,18 +78,19 @@ class Wallet:
         to: Address | str,
         amount: int,
         *,
+        asset: int = COIN,
         memo: bytes | str = b"",
         fee: int | None = None,
         id: str | None = None,
         timeout: float | None = None,
     ) -> Receipt:
-        """Pays `amount` base units and returns the receipt, or raises `NotApplied` or `OutcomeUnknown`.
+        """Pays `amount` base units of `asset` and returns the receipt, or raises `NotApplied` or `OutcomeUnknown`.
 
         A call with a known `id` never pays again; it returns the outcome of that payment. The default fee is the
         chain's minimum. Without `timeout`, in seconds, the call waits indefinitely once the payment is signed.
         """
         id = uuid.uuid4().hex if id is None else id
-        waiter = self.pay_async(to, amount, memo=memo, fee=fee, id=id)
+        waiter = self.pay_async(to, amount, asset=asset, memo=memo, fee=fee, id=id)
         try:
             concurrent.futures.wait([waiter], timeout)
         finally:
@@ -90,18 +100,27 @@ class Wallet:
         return waiter.result()
 
     def pay_async(
-        self, to: Address | str, amount: int, *, memo: bytes | str = b"", fee: int | None = None, id: str | None = None
+        self,
+        to: Address | str,
+        amount: int,
+        *,
+        asset: int = COIN,
+        memo: bytes | str = b"",
+        fee: int | None = None,
+        id: str | None = None,
     ) -> Future[Receipt]:
         """Like `pay`, but returns at once. Cancelling the future ends the wait, and does not cancel the payment."""
         transfer = Transfer(to, amount, memo)
+        check_unsigned("asset", asset, bits=32)
         if fee is not None:
-            check_u64("fee", fee)
+            check_unsigned("fee", fee)
         if id is not None and not (isinstance(id, str) and id):
             raise ValueError("id must be a string that is not empty")
         if not _ed25519.is_safe_key(transfer.recipient.public_key):
             raise AddressError("the recipient is not a usable public key, so the payment would be lost")
         waiter: Future[Receipt] = Future()
-        self._intake.submit(self._accept, Payment(id or uuid.uuid4().hex, transfer, fee), waiter, time.monotonic())
+        request = Payment(id or uuid.uuid4().hex, asset, transfer, fee)
+        self._intake.submit(self._accept, request, waiter, time.monotonic())
         return waiter
 
     def resume(self) -> dict[str, Future[Receipt]]:
@@ -130,8 +149,8 @@ class Wallet:
         try:
             with self._issuer.lock:
                 payment = self._payments.get(request.id) or self._sign(request, requested_at)
-                if payment.transfer != request.transfer:
-                    raise PaymentConflict(f"payment {payment.id!r} has another recipient, amount or memo")
+                if (payment.asset, payment.transfer) != (request.asset, request.transfer):
+                    raise PaymentConflict(f"payment {payment.id!r} has another recipient, asset, amount or memo")
                 if request.fee is None:
                     payment.fee = None
             self._watch(payment, waiter)
@@ -153,10 +172,8 @@ class Wallet:
                     raise self._refresh_failure[1]
                 state = self._refresh()
             chain, account = state
-            cost = payment.transfer.amount + (chain.minimum_fee if payment.fee is None else payment.fee)
-            if was_idle and self._queue.is_idle() and account.balance < cost:
-                detail = f"nothing was signed: {self.address} has {account.balance} base units, and needs {cost}"
-                raise NotApplied("InsufficientBalance", detail)
+            if was_idle and self._queue.is_idle():
+                self._check(payment, chain, account)
             self._issuer.sign_with_next_nonce(payment, chain)
         except RequestError as error:
             raise NotApplied(error.reason, f"nothing was signed: {error.detail}") from error
@@ -165,6 +182,33 @@ class Wallet:
         self._payments[payment.id] = payment
         self._queue.add(payment)
         return payment
+
+    def _check(self, payment: Payment, chain: Chain, account: Account) -> None:
+        """Refuses a payment for which an idle wallet lacks the keys or the funds."""
+
+        def require(reason: str, what: str, available: int, needed: int) -> None:
+            if available < needed:
+                raise NotApplied(
+                    reason,
+                    f"nothing was signed: the wallet of {self.address} has {available} {what}, and needs {needed}",
+                )
+
+        asset, amount = payment.asset, payment.transfer.amount
+        fee = chain.minimum_fee if payment.fee is None else payment.fee
+        require(
+            "InsufficientBalance", "base units of the coin", account.balance, fee + (amount if asset == COIN else 0)
+        )
+        if self._issuer.needs_format_2(asset):
+            keys = self._client.keys(self.address, min_height=account.height)
+            require("Unauthorized", "of the account's keys", len(self._issuer.keys & set(keys.keys)), keys.threshold)
+        if asset != COIN:
+            try:
+                holding = self._client.holding(asset, self.address, min_height=account.height)
+            except RequestError as error:
+                if error.reason == "NotFound":
+                    raise NotApplied("UnknownAsset", f"nothing was signed: {error.detail}") from error
+                raise
+            require("InsufficientBalance", f"base units of asset {asset}", holding.balance, amount)
 
     def _start(self) -> None:
         if self._state is None:
@@ -184,6 +228,8 @@ class Wallet:
             for payment in self._payments.values():
                 if any(version.transaction.chain_id != chain.chain_id for version in payment.versions):
                     raise JournalError(f"payment {payment.id!r} in the journal is not for chain {chain.chain_id}")
+                if {version.transaction.genesis_hash for version in payment.versions} - {None, chain.genesis_hash}:
+                    raise JournalError(f"payment {payment.id!r} in the journal is for a chain with another genesis")
             for payment in self._payments.values():
                 if payment.nonce >= account.nonce:
                     self._queue.add(payment)

@@ -4,7 +4,7 @@ import { concat, fromHex, toHex, utf8 } from '../bytes.js';
 import { verifySignature } from '../ed25519.js';
 import { FormatError, ReceiptError, type ReceiptReason } from '../errors.js';
 import { Fields, hexValue } from '../json.js';
-import { decodeTransaction, type Transaction } from '../transaction.js';
+import { decodeTransaction, hasValidSignature, type Transaction } from '../transaction.js';
 import { FAILURES } from './failures.js';
 import { readProof, receiptsRoot } from './proof.js';
 import { decodeHeaders, decodeLink, finalizes, type Certificate, type Link } from './structures.js';
@@ -35,11 +35,15 @@ export function verifyReceipt(
 
   const isThisChain = genesisHash === trusted.genesisHash && transaction.chainId === trusted.chainId;
   check(isThisChain, 'WrongChain', 'the receipt and the validator list are for different chains');
+  check((transaction.genesisHash ?? genesisHash) === genesisHash, 'WrongChain', 'it was signed for another genesis');
 
   check(proof.transactionId === transaction.id, 'InvalidProof', 'the proof is for another transaction');
   check(proof.outcome <= FAILURES.length, 'InvalidProof', `unknown outcome ${proof.outcome}`);
   const isCommitted = blocks[0]?.checkpoint === proof.checkpoint && blocks[0].receiptsRoot === receiptsRoot(proof);
   check(isCommitted, 'InvalidProof', 'the paths do not lead to the checkpoint in the first header');
+  // In format 2, the proven ID does not cover the signatures.
+  const isSigned = transaction.genesisHash === undefined || hasValidSignature(transaction);
+  check(isSigned, 'InvalidSignature', 'a signature of the transaction is invalid');
 
   const isChained = blocks.every((block, index) => {
     const next = blocks[index + 1];

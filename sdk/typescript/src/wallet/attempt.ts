@@ -4,6 +4,7 @@ import type { Client } from '../client.js';
 import { ApiError, NotApplied } from '../errors.js';
 import type { Receipt } from '../responses.js';
 import { hasReason } from '../retry.js';
+import type { Keyring } from './keyring.js';
 import type { Payment, Version } from './payment.js';
 
 /** A node can drop an admitted transaction silently, so it is sent again after this time. */
@@ -38,7 +39,13 @@ export type Step =
 type Answer = Receipt | ApiError | undefined;
 
 /** `isFirst` says that no lower nonce is open. Only then does a permanent rejection block the wallet. */
-export async function attempt(client: Client, payment: Payment, isFirst: boolean, signal: AbortSignal): Promise<Step> {
+export async function attempt(
+  client: Client,
+  keyring: Keyring,
+  payment: Payment,
+  isFirst: boolean,
+  signal: AbortSignal,
+): Promise<Step> {
   const send = (version: Version) => sendVersion(client, version, signal);
   try {
     // The transfer goes first even after a cancellation was signed, because the account may have been funded since.
@@ -53,6 +60,13 @@ export async function attempt(client: Client, payment: Payment, isFirst: boolean
     if (hasReason(answer, 'NonceTooLow', 'Pruned')) return await findExecuted(payment, send);
 
     const { cancels } = version;
+    if (lacksKeys(answer)) {
+      // The payment may have been applied before the keys changed, or may be applied after they change again.
+      const step = await findExecuted(payment, send);
+      if (step.action === 'finish') return step;
+      if (keyring.hasOtherThan(version.transaction.signers)) return { action: 'sign', cancels };
+      return { action: isFirst ? 'halt' : 'resend', error: answer };
+    }
     const canRaiseFee = cancels !== undefined || payment.fee === undefined;
     if (hasReason(answer, 'Expired', 'ExpiryTooFar') || (hasReason(answer, 'FeeTooLow') && canRaiseFee)) {
       return { action: 'sign', cancels };
@@ -62,6 +76,11 @@ export async function attempt(client: Client, payment: Payment, isFirst: boolean
   } catch (error) {
     return afterError(error);
   }
+}
+
+/** A gateway uses the same reason, with status 401, for a rejected token. */
+function lacksKeys(answer: Answer): boolean {
+  return answer instanceof ApiError && answer.status === 400 && answer.reason === 'Unauthorized';
 }
 
 function afterError(error: unknown): Step {
@@ -74,13 +93,13 @@ async function sendVersion(client: Client, { transaction }: Version, signal: Abo
   try {
     await client.submit(transaction, { signal });
   } catch (error) {
-    if (error instanceof ApiError) return error;
-    throw error;
+    if (!(error instanceof ApiError)) throw error;
+    return lacksKeys(error) ? ((await client.receipt(transaction.id, { signal })) ?? error) : error;
   }
   return client.receipt(transaction.id, { waitMs: RECEIPT_WAIT_MS, signal });
 }
 
-/** The nonce is used. Asks about every version, because any of them may have used it. */
+/** Asks about every version, because any of them may have used the nonce. */
 async function findExecuted(payment: Payment, send: (version: Version) => Promise<Answer>): Promise<Step> {
   const doubts: (ApiError | undefined)[] = [];
   for (const version of payment.versions) {
@@ -89,7 +108,7 @@ async function findExecuted(payment: Payment, send: (version: Version) => Promis
     if (!hasReason(answer, 'NonceTooLow')) doubts.push(answer);
   }
   if (doubts.length === 0) return { action: 'superseded' };
-  const others = doubts.filter((answer) => !hasReason(answer, 'Pruned'));
+  const others = doubts.filter((answer) => !hasReason(answer, 'Pruned') && !lacksKeys(answer));
   return others.length > 0 ? afterError(others[0]) : { action: 'pruned', error: doubts[0] };
 }
 

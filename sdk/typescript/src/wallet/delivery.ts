@@ -6,6 +6,7 @@ import { NotApplied, OutcomeUnknown } from '../errors.js';
 import type { Receipt } from '../responses.js';
 import { Backoff, isTransient } from '../retry.js';
 import { attempt } from './attempt.js';
+import type { Keyring } from './keyring.js';
 import type { Payment } from './payment.js';
 
 /** The number of payments in flight. */
@@ -31,7 +32,11 @@ export class Delivery {
   /** Aborts the requests and pauses when the last caller stops waiting, so that the process can exit. */
   #running = new AbortController();
 
-  constructor(private readonly client: Client, private readonly resigner: Resigner) {}
+  constructor(
+    private readonly client: Client,
+    private readonly keyring: Keyring,
+    private readonly resigner: Resigner,
+  ) {}
 
   get isIdle(): boolean {
     return this.#queue.length === 0;
@@ -92,7 +97,7 @@ export class Delivery {
   async #deliver(payment: Payment, signal: AbortSignal): Promise<void> {
     const backoff = new Backoff();
     while (this.#queue.indexOf(payment) < WINDOW) {
-      const step = await attempt(this.client, payment, this.#queue[0]?.nonce === payment.nonce, signal);
+      const step = await attempt(this.client, this.keyring, payment, this.#queue[0]?.nonce === payment.nonce, signal);
       let failure: unknown;
       try {
         switch (step.action) {

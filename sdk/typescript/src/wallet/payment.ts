@@ -3,17 +3,24 @@
 import { equal } from '../bytes.js';
 import type { NotApplied } from '../errors.js';
 import type { Receipt } from '../responses.js';
-import type { Transfer, TransferBody } from '../transaction.js';
+import type { Transaction, TransferBody } from '../transaction.js';
+
+export interface PaymentBody extends TransferBody {
+  readonly asset: number;
+}
+
+/** A transfer, or an atomic transaction whose only action is a payment by its sender. */
+export type SignedPayment = Transaction & PaymentBody;
 
 export interface Version {
-  readonly transaction: Transfer;
+  readonly transaction: SignedPayment;
   /** On a cancellation, the reason for which the payment was rejected. */
   readonly cancels?: string | undefined;
 }
 
 export class Payment {
   /** The latest version that pays the recipient. */
-  transfer: Transfer;
+  transfer: SignedPayment;
   /** The latest cancellation. */
   cancellation: Version | undefined;
   /** Every version with the current nonce, oldest first. At most one of them can execute. */
@@ -23,7 +30,7 @@ export class Payment {
   /** The final outcome, once it is known. */
   outcome: Receipt | NotApplied | undefined;
 
-  constructor(readonly id: string, transfer: Transfer) {
+  constructor(readonly id: string, transfer: SignedPayment) {
     this.transfer = transfer;
     this.versions = [{ transaction: transfer }];
   }
@@ -32,9 +39,10 @@ export class Payment {
     return this.transfer.nonce;
   }
 
-  matches({ recipient, amount, memo }: TransferBody): boolean {
+  matches({ asset, recipient, amount, memo }: PaymentBody): boolean {
     const { transfer } = this;
-    return transfer.recipient.equals(recipient) && transfer.amount === amount && equal(transfer.memo, memo);
+    const isSameValue = transfer.asset === asset && transfer.amount === amount;
+    return isSameValue && transfer.recipient.equals(recipient) && equal(transfer.memo, memo);
   }
 
   add(version: Version): void {

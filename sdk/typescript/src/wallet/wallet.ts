@@ -3,25 +3,29 @@
 import { randomBytes } from '@noble/hashes/utils.js';
 
 import { abortable } from '../abort.js';
-import { Address } from '../address.js';
+import { COIN } from '../actions.js';
+import type { Address } from '../address.js';
 import { toHex } from '../bytes.js';
 import type { Client } from '../client.js';
 import { FormatError, messageOf, NotApplied, OutcomeUnknown, PaymentConflict } from '../errors.js';
 import type { Account, Chain, Receipt } from '../responses.js';
+import { hasReason } from '../retry.js';
 import type { Signer } from '../signer.js';
-import { signTransfer, type Transfer } from '../transaction.js';
 import { Delivery } from './delivery.js';
 import { checkSignatures, restore, type Journal } from './journal.js';
+import { Keyring } from './keyring.js';
 import { Lock } from './lock.js';
 import { Payment, type Version } from './payment.js';
 import { readOrder, type Order, type PaymentRequest } from './request.js';
 
-const EXPIRY_BLOCKS = 10_000;
 const REFRESH_INTERVAL_MS = 10_000;
 
 export interface WalletOptions {
   client: Client;
-  signer: Signer;
+  /** As many signers as the account's threshold requires. All of them sign every payment. */
+  signer: Signer | readonly Signer[];
+  /** The account to pay from, if it has set its keys. The default is the address of the only signer. */
+  account?: Address | string;
   /** Without a journal, the wallet forgets its payments and their IDs when the process ends. */
   journal?: Journal;
   /** If the node reports that another transaction used a payment's nonce, sign the payment with a new nonce. */
@@ -31,6 +35,7 @@ export interface WalletOptions {
 export class Wallet {
   readonly address: Address;
   readonly #options: WalletOptions;
+  readonly #keyring: Keyring;
   readonly #payments: Map<string, Payment>;
   readonly #delivery: Delivery;
   /** Guards the nonce, the signer and the journal. */
@@ -43,18 +48,26 @@ export class Wallet {
   /** Loads the journal, and queues its payments whose nonce is unused. They are delivered during the next `pay`. */
   static async open(options: WalletOptions): Promise<Wallet> {
     const { client, signer, journal } = options;
-    const address = new Address(signer.publicKey);
+    const keyring = new Keyring(signer, options.account);
     const entries = (await journal?.load()) ?? [];
     const chain = await client.chain();
-    return new Wallet(options, chain, await client.account(address), restore(entries, address, chain.chainId));
+    const account = await client.account(keyring.account);
+    return new Wallet(options, keyring, chain, account, restore(entries, keyring.account, chain));
   }
 
-  private constructor(options: WalletOptions, chain: Chain, account: Account, payments: Map<string, Payment>) {
-    this.address = new Address(options.signer.publicKey);
+  private constructor(
+    options: WalletOptions,
+    keyring: Keyring,
+    chain: Chain,
+    account: Account,
+    payments: Map<string, Payment>,
+  ) {
+    this.address = keyring.account;
+    this.#keyring = keyring;
     this.#options = options;
     this.#chain = chain;
     this.#payments = payments;
-    this.#delivery = new Delivery(options.client, {
+    this.#delivery = new Delivery(options.client, keyring, {
       sameNonce: (payment, cancels, signal) => this.#signSameNonce(payment, cancels, signal),
       newNonce: options.trustNode ? (payment, signal) => this.#signNewNonce(payment, signal) : undefined,
     });
@@ -111,7 +124,7 @@ export class Wallet {
     if (order instanceof NotApplied) throw order;
     await this.#prepare(order, calledAt, signal);
     signal?.throwIfAborted();
-    const transaction = await this.#sign(order, this.#nextNonce).catch((cause: unknown) => {
+    const transaction = await this.#keyring.sign(order, this.#chain, this.#nextNonce).catch((cause: unknown) => {
       throw new NotApplied('SignerFailed', messageOf(cause), { cause });
     });
     // A write that fails may still have stored the entry, and the next start would then deliver it.
@@ -127,19 +140,40 @@ export class Wallet {
   }
 
   /** Rereads the chain and the account if that is due. Only an idle wallet's balance is final enough to check. */
-  async #prepare({ amount, fee }: Order, calledAt: number, signal?: AbortSignal): Promise<void> {
+  async #prepare(order: Order, calledAt: number, signal?: AbortSignal): Promise<void> {
     const { isIdle } = this.#delivery;
     if (!isIdle && performance.now() - this.#refreshedAt < REFRESH_INTERVAL_MS) return;
     // The calls that waited during a failed read share its error, instead of taking ten seconds each.
     if (this.#refreshFailure && calledAt < this.#refreshFailure.at) throw this.#refreshFailure.error;
-    const { balance } = await this.#refresh(signal).catch((cause: unknown) => {
+    try {
+      const account = await this.#refresh(signal);
+      if (isIdle) await this.#check(order, account, signal);
+    } catch (cause) {
+      if (cause instanceof NotApplied) throw cause;
       const error = new NotApplied('ReadFailed', messageOf(cause), { cause });
       if (!signal?.aborted) this.#refreshFailure = { at: performance.now(), error };
       throw error;
-    });
-    const cost = amount + (fee ?? this.#chain.minimumFee);
-    if (isIdle && balance < cost) {
-      throw new NotApplied('InsufficientBalance', `it costs ${cost}, but ${String(this.address)} has ${balance}`);
+    }
+  }
+
+  /** Refuses a payment for which the wallet lacks the keys or the funds. */
+  async #check({ asset, amount, fee }: Order, account: Account, signal?: AbortSignal): Promise<void> {
+    const { client } = this.#options;
+    const expect = (reason: string, what: string, available: bigint | number, needed: bigint | number) => {
+      const detail = `it needs ${needed} ${what}, but the wallet of ${String(this.address)} has ${available}`;
+      if (available < needed) throw new NotApplied(reason, detail);
+    };
+    const cost = (asset === COIN ? amount : 0n) + (fee ?? this.#chain.minimumFee);
+    expect('InsufficientBalance', 'base units of the coin', account.balance, cost);
+    if (this.#keyring.needsFormat2(asset)) {
+      const { threshold, keys } = await client.keys(this.address, { signal });
+      expect('Unauthorized', "of the account's keys", this.#keyring.count(keys), threshold);
+    }
+    if (asset !== COIN) {
+      const { balance } = await client.holding(asset, this.address, { signal }).catch((cause: unknown) => {
+        throw hasReason(cause, 'NotFound') ? new NotApplied('UnknownAsset', messageOf(cause), { cause }) : cause;
+      });
+      expect('InsufficientBalance', `base units of asset ${asset}`, balance, amount);
     }
   }
 
@@ -155,6 +189,7 @@ export class Wallet {
   #update(chain: Chain): void {
     // The journal's payments are valid only on the chain that they were signed for.
     if (chain.chainId !== this.#chain.chainId) throw new FormatError(`the node now serves chain ${chain.chainId}`);
+    if (chain.genesisHash !== this.#chain.genesisHash) throw new FormatError('the node now has another genesis');
     this.#chain = chain;
   }
 
@@ -164,7 +199,7 @@ export class Wallet {
 
   async #signSameNonce(payment: Payment, cancels: string | undefined, signal: AbortSignal): Promise<void> {
     this.#update(await this.#options.client.chain({ signal }));
-    const cancellation = { recipient: this.address, amount: 0n, memo: new Uint8Array(), fee: undefined };
+    const cancellation = { asset: COIN, recipient: this.address, amount: 0n, memo: new Uint8Array(), fee: undefined };
     const order = cancels === undefined ? { ...payment.transfer, fee: payment.fee } : cancellation;
     await this.#lock.run(() => this.#addVersion(payment, order, payment.nonce, cancels));
   }
@@ -178,16 +213,9 @@ export class Wallet {
   }
 
   async #addVersion(payment: Payment, order: Order, nonce: bigint, cancels: string | undefined): Promise<void> {
-    const version = { transaction: await this.#sign(order, nonce), cancels };
+    const version = { transaction: await this.#keyring.sign(order, this.#chain, nonce), cancels };
     await this.#record(payment.id, version);
     payment.add(version);
-  }
-
-  #sign({ recipient, amount, memo, fee = this.#chain.minimumFee }: Order, nonce: bigint): Promise<Transfer> {
-    const { chainId, finalizedHeight } = this.#chain;
-    // The random part makes equal payments from two processes differ, so that they do not share one receipt.
-    const expiryHeight = finalizedHeight + BigInt(EXPIRY_BLOCKS - Math.floor((Math.random() * EXPIRY_BLOCKS) / 4));
-    return signTransfer(this.#options.signer, { chainId, nonce, fee, expiryHeight, recipient, amount, memo });
   }
 
   async #record(id: string, { transaction, cancels }: Version): Promise<void> {

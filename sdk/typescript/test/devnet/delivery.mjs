@@ -2,11 +2,9 @@
 
 import assert from 'node:assert/strict';
 
-import { decodeTransaction, fromHex } from '@bizra/sdk';
-
+import { nonces } from '../support/accounts.mjs';
 import { problem, proxy } from '../support/server.mjs';
 
-const nonces = (journal) => journal.entries.map(({ transaction }) => decodeTransaction(fromHex(transaction)).nonce);
 const changed = async (response, fields) => Response.json({ ...(await response.json()), ...fields });
 const notApplied = (reason) => ({ name: 'NotApplied', reason });
 
