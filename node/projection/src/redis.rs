@@ -127,7 +127,10 @@ fn receipt(chain_id: &str, event: &Event) -> Option<(String, String)> {
         _ => return None,
     };
     let of = event.transaction?;
-    let receipt = json!({"height": event.position.height, "index": of.index, "failure": failure});
+    let mut receipt = json!({"height": event.position.height, "index": of.index, "failure": failure});
+    if let Some(action) = of.action {
+        receipt["failedAction"] = action.into();
+    }
     Some((key(chain_id, &format!("transaction:{}", hex::encode(of.id.0))), receipt.to_string()))
 }
 

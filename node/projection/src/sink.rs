@@ -48,7 +48,8 @@ impl SinkError {
 /// Derives the events of a block. A block that is inconsistent with its record is a permanent failure for every store.
 pub(crate) fn events(whole: &WholeBlock) -> Result<Vec<Event>, SinkError> {
     let refused = |error| {
-        SinkError::Refused(format!("block {} is inconsistent with its event record: {error:?}", whole.block.height))
+        let (height, remedy) = (whole.block.height, "if the nodes are newer than bizra-projection, upgrade it");
+        SinkError::Refused(format!("block {height} is inconsistent with its event record: {error:?}; {remedy}"))
     };
     whole.events().map_err(refused)
 }

@@ -15,14 +15,30 @@ const LOCK: &str = "SELECT pg_advisory_xact_lock(hashtext('bizra-projection'))";
 
 const SCHEMA: &str = include_str!("schema.sql");
 
+/// The step from one schema version to the next.
+struct Migration {
+    sql: &'static str,
+    /// The tables that get new columns.
+    altered: &'static [&'static str],
+    /// The new tables, each of which gets a view.
+    added: &'static [&'static str],
+}
+
 /// Schema migrations, starting at version 2. They are additive, so the previous release keeps working on the result.
-const MIGRATIONS: [&str; 1] = [include_str!("schema-2.sql")];
+const MIGRATIONS: [Migration; 2] = [
+    Migration { sql: include_str!("schema-2.sql"), altered: &["blocks"], added: &[] },
+    Migration {
+        sql: include_str!("schema-3.sql"),
+        altered: &["transactions"],
+        added: &["assets", "holdings", "asset_movements", "account_keys"],
+    },
+];
 
 /// About one minute of attempts to switch the views while readers hold locks.
 const SWITCH_ATTEMPTS_MAX: u32 = 200;
 const SWITCH_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// The views that readers query.
+/// The views of schema version 1.
 const VIEWS: [&str; 10] = [
     "watermark",
     "blocks",
@@ -66,8 +82,8 @@ impl Postgres {
             transaction.batch_execute(SCHEMA).await?;
             self.put_genesis(&transaction).await?;
         }
-        let is_changed = migrate(&transaction).await?;
-        if generation == Generation::Current && (current.is_none() || is_changed) {
+        migrate(&transaction, current.filter(|current| *current == number && !is_new)).await?;
+        if generation == Generation::Current && (current.is_none() || is_new) {
             switch_views(&transaction, number).await?;
         }
         transaction.commit().await?;
@@ -110,17 +126,28 @@ impl Postgres {
     }
 }
 
-/// Applies missing migrations. Returns false if there were none.
-async fn migrate(transaction: &Transaction<'_>) -> Result<bool, SinkError> {
+/// Applies missing migrations. `published` is the number of the generation if the views show it.
+///
+/// To avoid deadlocks with readers, a migration locks only the views that change, and each view before its table.
+async fn migrate(transaction: &Transaction<'_>, published: Option<i32>) -> Result<(), SinkError> {
     transaction.batch_execute("CREATE TABLE IF NOT EXISTS migrations (version integer PRIMARY KEY)").await?;
     let present = "SELECT coalesce(max(version), 1) FROM migrations";
     let present: i32 = transaction.query_one(present, &[]).await?.get(0);
-    let missing: Vec<(i32, &str)> = (2..).zip(MIGRATIONS).filter(|(version, _)| *version > present).collect();
-    for (version, sql) in &missing {
+    for (version, Migration { sql, altered, added }) in (2..).zip(MIGRATIONS) {
+        if version <= present {
+            continue;
+        }
+        if let Some(number) = published {
+            // Replacing a view with itself locks it.
+            put_views(transaction, altered, number).await?;
+        }
         transaction.batch_execute(sql).await?;
-        transaction.execute("INSERT INTO migrations VALUES ($1)", &[version]).await?;
+        if let Some(number) = published {
+            put_views(transaction, &[altered, added].concat(), number).await?;
+        }
+        transaction.execute("INSERT INTO migrations VALUES ($1)", &[&version]).await?;
     }
-    Ok(!missing.is_empty())
+    Ok(())
 }
 
 /// Stores the parameters that take effect at a height.
@@ -147,13 +174,22 @@ pub(super) async fn current(transaction: &Transaction<'_>) -> Result<Option<i32>
     Ok(transaction.query_opt("SELECT current FROM bizra.generations", &[]).await?.map(|row| row.get(0)))
 }
 
-/// Points the views at a generation. The change takes effect when the transaction commits.
-async fn switch_views(transaction: &Transaction<'_>, number: i32) -> Result<(), SinkError> {
+/// Points views at the tables of a generation.
+async fn put_views(transaction: &Transaction<'_>, views: &[&str], number: i32) -> Result<(), SinkError> {
     let schema = schema(number);
-    for view in VIEWS {
+    for view in views {
         // Replace the view instead of dropping it, which preserves its privileges.
         let sql = format!("CREATE OR REPLACE VIEW bizra.{view} AS SELECT * FROM {schema}.{view}");
         transaction.batch_execute(&sql).await?;
+    }
+    Ok(())
+}
+
+/// Points all views at a generation. The change takes effect when the transaction commits.
+async fn switch_views(transaction: &Transaction<'_>, number: i32) -> Result<(), SinkError> {
+    put_views(transaction, &VIEWS, number).await?;
+    for migration in MIGRATIONS {
+        put_views(transaction, migration.added, number).await?;
     }
     let sql = "INSERT INTO bizra.generations (current) VALUES ($1) ON CONFLICT (one) DO UPDATE SET current = EXCLUDED.current";
     transaction.execute(sql, &[&number]).await?;

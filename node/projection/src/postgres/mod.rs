@@ -4,6 +4,8 @@
 //! on. A rebuild fills the next schema alongside the current one, and then switches the views atomically. The position
 //! is a row that is updated in the same transaction as the data.
 
+mod assets;
+mod bulk;
 mod connection;
 mod connection_string;
 mod generations;

@@ -8,6 +8,7 @@ use bizra_ledger::events::{Event, EventData, WholeBlock};
 use bizra_proto::parameters::Parameters;
 use bizra_transaction::Address;
 
+use super::assets::{ActionPosition, AssetRows, Movement};
 use super::number::Number;
 use crate::sink::{self, BlockStats, SinkError};
 
@@ -20,6 +21,7 @@ pub(super) struct TransactionRow {
     pub(super) nonce: Number,
     pub(super) kind: &'static str,
     pub(super) failure: Option<&'static str>,
+    pub(super) failed_action: Option<i16>,
     pub(super) recipient: Option<Address>,
     pub(super) amount: Option<Number>,
     pub(super) fee: Number,
@@ -36,7 +38,7 @@ pub(super) struct HistoryRow {
     pub(super) incoming: bool,
 }
 
-/// The change to an account. Each delta, like every intermediate sum, is a difference of two values below 2^63.
+/// The change to an account. After each transaction, a delta is a difference of two values below 2^63.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Change {
     pub(super) balance: i64,
@@ -79,6 +81,7 @@ pub struct Rows {
     pub(super) transactions: Vec<TransactionRow>,
     pub(super) history: Vec<HistoryRow>,
     pub(super) accounts: BTreeMap<Address, Change>,
+    pub(super) assets: AssetRows,
     pub(super) rare_updates: Vec<RareUpdate>,
 }
 
@@ -120,6 +123,7 @@ impl Rows {
     fn event(&mut self, height: i64, first: usize, event: Event) {
         let place = event.transaction.map_or(0, |of| of.index);
         let index = place.cast_signed();
+        let action = event.transaction.and_then(|of| of.action).map(i16::from);
         match event.data {
             EventData::TransactionSubmitted { sender, nonce, fee, expiry_height, request } => {
                 let Some(of) = event.transaction else { return };
@@ -132,6 +136,7 @@ impl Rows {
                     nonce: Number(nonce),
                     kind: request.kind,
                     failure: None,
+                    failed_action: None,
                     recipient: request.recipient,
                     amount: request.amount.map(Number),
                     fee: Number(fee),
@@ -140,19 +145,29 @@ impl Rows {
                     trace: of.trace.0,
                 });
             }
-            EventData::TransactionApplied { sender, fee, .. } => self.pay(sender, height, fee),
+            EventData::TransactionApplied { sender, fee, .. } => {
+                // The fee that was paid exceeds the signed one by the charge for new state entries.
+                if let Some(row) = self.transactions.get_mut(first + place as usize) {
+                    row.fee = Number(fee);
+                }
+                self.pay(sender, height, fee);
+            }
             EventData::TransactionFailed { sender, failure, charged, .. } => {
                 if let Some(row) = self.transactions.get_mut(first + place as usize) {
                     row.failure = Some(failure.reason());
+                    row.failed_action = action;
                     row.fee = Number(charged.map_or(0, |(_, fee)| fee));
                 }
                 if let Some((_, fee)) = charged {
                     self.pay(sender, height, fee);
                 }
             }
+            data if action.is_some() => {
+                let Some((row, action)) = self.transactions.get(first + place as usize).zip(action) else { return };
+                self.action(ActionPosition { height, index, action }, row.sender, data);
+            }
             EventData::Transferred { sender, recipient, amount, .. } => {
-                self.change(sender, height, |account| account.balance -= amount.cast_signed());
-                self.change(recipient, height, |account| account.balance += amount.cast_signed());
+                self.transfer(sender, recipient, height, amount);
                 if recipient != sender {
                     self.history.push(HistoryRow { account: recipient, height, index, incoming: true });
                 }
@@ -186,10 +201,48 @@ impl Rows {
         }
     }
 
-    /// Charges the fee and consumes the nonce of an included transaction.
+    /// Adds the rows of an applied action of an atomic transaction.
+    fn action(&mut self, at: ActionPosition, sender: Address, data: EventData) {
+        if let EventData::Transferred { sender: payer, recipient, amount, .. } = data {
+            self.transfer(payer, recipient, at.height, amount);
+        }
+        let (party, payer, affected) = match data {
+            EventData::AssetCreated { issuer: party, .. }
+            | EventData::AssetUpdated { administrator: party, .. }
+            | EventData::KeysUpdated { account: party, .. } => (Some(party), None, None),
+            EventData::HolderUpdated { controller, holder, .. } => (Some(controller), None, Some(holder)),
+            _ => Movement::of(&data).map(|moved| (Some(moved.party), moved.payer, moved.recipient)).unwrap_or_default(),
+        };
+        for (account, incoming) in [(party, false), (payer, false), (affected, true)] {
+            // The sender has had its row since `TransactionSubmitted`.
+            if let Some(account) = account.filter(|account| *account != sender) {
+                self.merge_history(HistoryRow { account, height: at.height, index: at.index, incoming });
+            }
+        }
+        self.assets.add(at, data);
+    }
+
+    /// Keeps one row for each account of a transaction, however many of its actions name the account.
+    fn merge_history(&mut self, new: HistoryRow) {
+        let mut rows =
+            self.history.iter_mut().rev().take_while(|row| (row.height, row.index) == (new.height, new.index));
+        match rows.find(|row| row.account == new.account) {
+            Some(row) => row.incoming &= new.incoming,
+            None => self.history.push(new),
+        }
+    }
+
+    /// Moves the coin. The events report the charge for new entries before all actions, although the ledger takes it
+    /// between them, so a delta can leave the range of `i64` until the transaction ends.
+    fn transfer(&mut self, payer: Address, recipient: Address, height: i64, amount: u64) {
+        self.change(payer, height, |account| account.balance = account.balance.wrapping_sub_unsigned(amount));
+        self.change(recipient, height, |account| account.balance = account.balance.wrapping_add_unsigned(amount));
+    }
+
+    /// Charges the fee and consumes the nonce of an included transaction. It wraps as [`Self::transfer`] does.
     fn pay(&mut self, sender: Address, height: i64, fee: u64) {
         self.change(sender, height, |account| {
-            account.balance -= fee.cast_signed();
+            account.balance = account.balance.wrapping_sub_unsigned(fee);
             account.nonce += 1;
         });
     }
@@ -200,5 +253,20 @@ impl Rows {
             account.balance -= amount;
             account.staked += amount;
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_whole_supply_can_leave_and_return_before_the_entry_charge_is_taken() {
+        let (mut rows, sender, other) = (Rows::default(), Address([1; 32]), Address([2; 32]));
+        let amount = i64::MAX.cast_unsigned() - 1;
+        rows.pay(sender, 1, 8);
+        rows.transfer(sender, other, 1, amount);
+        rows.transfer(other, sender, 1, amount);
+        assert_eq!((rows.accounts[&sender].balance, rows.accounts[&other].balance), (-8, 0));
     }
 }

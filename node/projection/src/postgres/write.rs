@@ -1,23 +1,19 @@
 //! Writes blocks to PostgreSQL, and drops old partitions.
 
 use std::collections::BTreeSet;
-use std::pin::pin;
 
 use bizra_ledger::events::{EventData, WholeBlock};
 use bizra_simplex::types::Digest;
 use tokio_postgres::Transaction;
-use tokio_postgres::binary_copy::BinaryCopyInWriter;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::types::Type;
 
+use super::bulk::{PARTITION_BLOCKS, PARTITIONED, Value, by_partition, copy, partition};
 use super::connection::Connection;
 use super::generations::{self, put_parameters, schema};
 use super::number::Number;
 use super::rows::{RareUpdate, Rows, time};
 use crate::sink::{Position, Sample, Sink, SinkError, Tip};
-
-/// Number of heights per partition.
-const PARTITION_BLOCKS: i64 = 100_000;
 
 /// Maximum number of accounts compared with a node's state per round.
 const SAMPLES_MAX: usize = 16;
@@ -32,21 +28,6 @@ pub struct PostgresSink {
     partitions: BTreeSet<i64>,
     keep_bytes: Option<i64>,
     touched: Vec<Vec<u8>>,
-}
-
-type Value<'a> = &'a (dyn ToSql + Sync);
-
-/// Copies rows into a table. The columns are listed by name, because a later version may have added some. This is a
-/// macro because a row's values are borrowed for one call only.
-macro_rules! copy {
-    ($transaction:expr, $target:expr, [$($kind:ident),*], $rows:expr, $row:ident => [$($value:expr),* $(,)?]) => {{
-        let sink = $transaction.copy_in(&format!("COPY {} FROM STDIN BINARY", $target)).await?;
-        let mut writer = pin!(BinaryCopyInWriter::new(sink, &[$(Type::$kind),*]));
-        for $row in $rows {
-            writer.as_mut().write(&[$(&$value as Value<'_>),*]).await?;
-        }
-        writer.finish().await?
-    }};
 }
 
 impl PostgresSink {
@@ -91,7 +72,7 @@ impl PostgresSink {
             // If two sessions create a table concurrently, one fails.
             let lock = "SELECT pg_advisory_xact_lock(hashtext('bizra-partitions'), hashtext(current_schema()))";
             transaction.batch_execute(lock).await?;
-            for table in ["transactions", "account_transactions"] {
+            for table in PARTITIONED {
                 let name = format!("{table}_{number}");
                 if transaction.query_one("SELECT to_regclass($1) IS NULL", &[&name]).await?.get(0) {
                     let sql = format!(
@@ -145,30 +126,30 @@ impl Sink for PostgresSink {
                 row.signalled_version,
             ]
         );
-        // Copy directly into the partition, which avoids routing each row through the parent table.
-        for rows in rows.transactions.chunk_by(|left, right| partition(left.height) == partition(right.height)) {
-            let Some(first) = rows.first() else { continue };
-            let columns = "height, index, id, sender, nonce, kind, failure, recipient, amount, fee, memo, expiry_height, trace_id";
+        for (number, rows) in by_partition(&rows.transactions, |row| row.height) {
+            let columns =
+                "height, index, id, sender, nonce, kind, failure, recipient, amount, fee, memo, expiry_height,
+                 trace_id, failed_action";
             written += copy!(
-                transaction, format!("transactions_{} ({columns})", partition(first.height)),
-                [INT8, INT4, BYTEA, BYTEA, NUMERIC, TEXT, TEXT, BYTEA, NUMERIC, NUMERIC, BYTEA, NUMERIC, BYTEA],
+                transaction, format!("transactions_{number} ({columns})"),
+                [INT8, INT4, BYTEA, BYTEA, NUMERIC, TEXT, TEXT, BYTEA, NUMERIC, NUMERIC, BYTEA, NUMERIC, BYTEA, INT2],
                 rows, row => [
                     row.height, row.index, row.id.as_slice(), row.sender.0.as_slice(), row.nonce, row.kind, row.failure,
                     row.recipient.as_ref().map(|recipient| recipient.0.as_slice()), row.amount, row.fee,
                     Some(row.memo.as_slice()).filter(|memo| !memo.is_empty()), row.expiry_height,
-                    Some(row.trace.as_slice()).filter(|trace| **trace != [0; 16]),
+                    Some(row.trace.as_slice()).filter(|trace| **trace != [0; 16]), row.failed_action,
                 ]
             );
         }
-        for rows in rows.history.chunk_by(|left, right| partition(left.height) == partition(right.height)) {
-            let Some(first) = rows.first() else { continue };
+        for (number, rows) in by_partition(&rows.history, |row| row.height) {
             written += copy!(
-                transaction, format!("account_transactions_{} (account, height, index, incoming)", partition(first.height)),
+                transaction, format!("account_transactions_{number} (account, height, index, incoming)"),
                 [BYTEA, INT8, INT4, BOOL],
                 rows, row => [row.account.0.as_slice(), row.height, row.index, row.incoming]
             );
         }
         written += put_accounts(&transaction, &rows).await?;
+        written += rows.assets.write(&transaction).await?;
         for update in &rows.rare_updates {
             put_rare_update(&transaction, update).await?;
         }
@@ -190,7 +171,7 @@ impl Sink for PostgresSink {
         transaction.commit().await?;
         let (dropped, next) = expired(&sizes, keep_bytes, oldest, partition(self.position.height.cast_signed()));
         for number in dropped {
-            for table in ["account_transactions", "transactions"] {
+            for table in PARTITIONED {
                 let transaction = self.begin().await?;
                 let sql = format!("SET LOCAL lock_timeout = '1s'; DROP TABLE IF EXISTS {table}_{number}");
                 match transaction.batch_execute(&sql).await {
@@ -221,10 +202,6 @@ impl Sink for PostgresSink {
         };
         Ok(found.iter().filter_map(sample).collect())
     }
-}
-
-fn partition(height: i64) -> i64 {
-    height / PARTITION_BLOCKS
 }
 
 /// Applies the retention limit to partitions, given with their sizes, oldest first. Returns the partitions below the

@@ -6,6 +6,8 @@ use bizra_projections::Chain;
 use bizra_test_support::{http, named, wait};
 use serde_json::Value;
 
+use crate::scenario;
+
 /// A memo that attempts cross-site scripting.
 const MEMO: &str = "<img src=x onerror=alert(1)><script>alert(2)</script>";
 
@@ -36,9 +38,9 @@ fn bizra(arguments: &[&str]) -> Value {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-#[test]
-#[ignore = "starts Chromium 15 times; make test-all runs it"]
-fn pages_work_with_and_without_scripts_and_escape_untrusted_text() {
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts Chromium 21 times; make test-all runs it"]
+async fn pages_work_with_and_without_scripts_and_escape_untrusted_text() {
     // Check the setup: console output is captured, and disabled scripts produce none.
     let script = "data:text/html,<script>console.error('so')</script>";
     assert!(browse(script, true).1.contains("so") && browse(script, false).1.is_empty());
@@ -50,6 +52,8 @@ fn pages_work_with_and_without_scripts_and_escape_untrusted_text() {
     let sent = bizra(&[&["tx", "send", "--wait"], &payment[..]].concat());
     let id = sent["id"].as_str().unwrap().to_owned();
     let height = sent["height"].to_string();
+    scenario::run(node, key).await;
+    let [issuer, seller] = [scenario::ISSUER, scenario::SELLER].map(scenario::address);
 
     let explorer = format!("{}/explorer", chain.rest(4));
     for (path, shown) in [
@@ -57,6 +61,9 @@ fn pages_work_with_and_without_scripts_and_escape_untrusted_text() {
         (format!("/blocks/{height}"), &id),
         (format!("/transactions/{id}"), "&lt;img src=x onerror=alert(1)&gt;&lt;script&gt;"),
         (format!("/accounts/{recipient}"), "321"),
+        (format!("/accounts/{issuer}"), "2 of 3"),
+        ("/assets".to_owned(), "9.223372036854775807"),
+        (format!("/assets/1?holder={seller}"), "(frozen)"),
         ("/validators".to_owned(), "Validators of epoch"),
         ("/parameters".to_owned(), "devnet"),
     ] {

@@ -7,11 +7,14 @@ mod openapi;
 #[cfg(feature = "all-stores")]
 mod outages;
 mod postgres;
+mod postgres_assets;
 mod postgres_operations;
 mod released;
 mod retention;
+mod scenario;
 #[cfg(feature = "all-stores")]
 mod stores;
 #[cfg(feature = "all-stores")]
 mod stores_tls;
 mod topics;
+mod tutorial;

@@ -5,13 +5,16 @@ use std::process::Command;
 use bizra_projections::{Chain, Postgres, wait_for_write};
 use bizra_test_support::named;
 
-#[test]
+use crate::scenario;
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Schemathesis; make test-all runs it"]
-fn the_rest_api_conforms_to_its_description() {
+async fn the_rest_api_conforms_to_its_description() {
     let (chain, postgres, folder) = (Chain::start(), Postgres::start(), tempfile::tempdir().unwrap());
     let (_projection, port) =
         chain.monitored_projection(&["postgres", "--database", &postgres.url(), "--listen", chain.history()]);
     chain.owner(&["tx", "send", "--to", &"07".repeat(32), "--amount", "1", "--memo", "104729", "--wait"]);
+    scenario::run(chain.grpc(4), chain.key()).await;
     wait_for_write(&[port]);
     let mut fuzzer = Command::new("python3");
     fuzzer.env("PYTHONPATH", named("BIZRA_SCHEMATHESIS")).arg(named("BIZRA_SCHEMATHESIS").join("bin/st"));

@@ -11,6 +11,8 @@ use bizra_test_support::{HANG_TIMEOUT, Progress, http};
 use serde_json::Value;
 use tokio_postgres::{Client, NoTls};
 
+use crate::{postgres_assets, scenario};
+
 pub(crate) async fn client(postgres: &Postgres) -> Client {
     let (client, connection) = tokio_postgres::connect(&postgres.url(), NoTls).await.unwrap();
     tokio::spawn(connection);
@@ -127,7 +129,7 @@ fn compare_history(chain: &Chain) -> usize {
     pages
 }
 
-/// Runs every query that the manual shows, for the account with the most transactions.
+/// Runs every query that the manual shows, for the account with the most transactions and for a holder of assets.
 async fn run_documented_queries(client: &Client) -> usize {
     let manual = std::fs::read_to_string("../../docs/projections/postgresql.md").unwrap();
     let busiest =
@@ -138,6 +140,7 @@ async fn run_documented_queries(client: &Client) -> usize {
     let queries: Vec<&String> = queries.iter().filter(|query| !query.trim().is_empty()).collect();
     for query in &queries {
         let sql = query.replace(":'account'", &format!("'\\x{account}'"));
+        let sql = sql.replace(":'holder'", &format!("'\\x{}'", scenario::address(scenario::BUYER)));
         let rows = client.query(&sql, &[]).await;
         let rows = rows.unwrap_or_else(|error| panic!("{query}: {error:?}"));
         // Nothing failed in this chain, and this account has no stake.
@@ -146,6 +149,22 @@ async fn run_documented_queries(client: &Client) -> usize {
         assert!(may_be_empty || !rows.is_empty(), "{query} returned no rows");
     }
     queries.len()
+}
+
+/// Writes some blocks, and reverts the tables to schema version 1. Returns their height.
+async fn write_first_schema(chain: &Chain, postgres: &Postgres) -> i64 {
+    let (projection, port) = chain.monitored_projection(&["postgres", "--database", &postgres.url()]);
+    wait_for_write(&[port]);
+    drop(projection);
+    let revert = "SET search_path = bizra_1; LOCK watermark;
+         DROP TABLE migrations, assets, holdings, asset_movements, account_keys CASCADE;
+         ALTER TABLE blocks DROP COLUMN signalled_version CASCADE;
+         ALTER TABLE transactions DROP COLUMN failed_action CASCADE;
+         CREATE VIEW bizra.blocks AS SELECT * FROM blocks;
+         CREATE VIEW bizra.transactions AS SELECT * FROM transactions";
+    let client = client(postgres).await;
+    client.batch_execute(revert).await.unwrap();
+    watermark(&client).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -158,6 +177,8 @@ async fn postgresql_stores_every_row_once_despite_kills_and_a_rebuild_is_atomic(
     chain.owner(&["stake", "release", "2000"]);
     chain.owner(&["validator", "register", "newcomer"]);
     chain.release_excessive_stake();
+    let migrated_at = write_first_schema(&chain, &postgres).await;
+    let actions = tokio::spawn(scenario::run(chain.grpc(0), chain.key()));
     for round in 1..=kills {
         // Run two projections at once, so that one finds blocks that the other has already written.
         let projections = [(); 2].map(|()| chain.monitored_projection(&["postgres", "--database", &url, "--ca", &ca]));
@@ -176,19 +197,12 @@ async fn postgresql_stores_every_row_once_despite_kills_and_a_rebuild_is_atomic(
     }
 
     let client = client(&postgres).await;
-    // Revert to the schema of the first version.
-    client
-        .batch_execute(
-            "DROP VIEW bizra.blocks; ALTER TABLE bizra_1.blocks DROP COLUMN signalled_version; DROP TABLE bizra_1.migrations;
-             CREATE VIEW bizra.blocks AS SELECT * FROM bizra_1.blocks",
-        )
-        .await
-        .unwrap();
-    let height = watermark(&client).await;
+    let height = actions.await.unwrap().max(watermark(&client).await);
     let writer = chain.projection(&["postgres", "--database", &url, "--ca", &ca, "--listen", chain.history()]);
     reach(&client, height + 2).await;
     let unknown = "SELECT max(height) FROM bizra.blocks WHERE signalled_version IS NULL";
-    assert_eq!(client.query_one(unknown, &[]).await.unwrap().get::<_, i64>(0), height);
+    assert_eq!(client.query_one(unknown, &[]).await.unwrap().get::<_, i64>(0), migrated_at);
+    postgres_assets::compare(&chain.grpc(4), &client).await;
     // Readers must see a complete chain throughout the rebuild.
     let before = watermark(&client).await;
     let tables = "SELECT current FROM bizra.generations";
@@ -222,7 +236,8 @@ async fn postgresql_stores_every_row_once_despite_kills_and_a_rebuild_is_atomic(
     let (transactions, accounts) =
         (compare_transactions(&chain, &client).await, compare_accounts(&chain, &client).await);
     assert!(transactions > 3_000 && accounts > 100, "{transactions} transactions, {accounts} accounts");
-    assert_eq!(run_documented_queries(&client).await, 10);
+    postgres_assets::compare(&chain.grpc(4), &client).await;
+    assert_eq!(run_documented_queries(&client).await, 15);
     let most =
         "SELECT count(*) FROM bizra.transactions WHERE amount = 9223372036854775807 AND failure = 'InsufficientStake'";
     assert_eq!(client.query_one(most, &[]).await.unwrap().get::<_, i64>(0), 1);

@@ -26,9 +26,12 @@ async fn write_block(sink: &mut PostgresSink, height: u64) -> Result<u64, SinkEr
 /// transactions.
 async fn stored(client: &Client) -> (Vec<i64>, i64, i64) {
     let heights = client.query("SELECT DISTINCT height FROM bizra.transactions ORDER BY 1", &[]).await.unwrap();
+    let moved = client.query("SELECT DISTINCT height FROM bizra.asset_movements ORDER BY 1", &[]).await.unwrap();
+    let [heights, moved] = [heights, moved].map(|rows| rows.iter().map(|row| row.get(0)).collect::<Vec<i64>>());
+    assert_eq!(moved, heights, "movements are kept as long as their transactions");
     let rest = "SELECT count(*), (SELECT oldest_height FROM bizra.watermark) FROM bizra.blocks";
     let rest = client.query_one(rest, &[]).await.unwrap();
-    (heights.iter().map(|row| row.get(0)).collect(), rest.get(0), rest.get(1))
+    (heights, rest.get(0), rest.get(1))
 }
 
 fn store(server: &Postgres) -> Store {
@@ -72,6 +75,8 @@ async fn the_oldest_transactions_are_dropped_after_the_watermark_moves_and_reade
         let fill = "INSERT INTO bizra_1.transactions SELECT $1, n, decode(md5(n::text), 'hex'), '', 1, 'Transfer', NULL, NULL, 1, 1,
              decode(repeat(md5(n::text), 4), 'hex'), 1, NULL FROM generate_series(1, 20000) n";
         client.execute(fill, &[&height.cast_signed()]).await.unwrap();
+        let movement = "INSERT INTO bizra_1.asset_movements VALUES ($1, 1, 0, 1, 1, 'Pay', '', '', '')";
+        client.execute(movement, &[&height.cast_signed()]).await.unwrap();
     }
     let all = heights.map(u64::cast_signed).to_vec();
     assert_eq!(stored(&client).await, (all.clone(), 3, 0));

@@ -11,6 +11,8 @@ use scylla::client::session::Session;
 use scylla::client::session_builder::SessionBuilder;
 use serde_json::Value;
 
+use crate::scenario;
+
 /// Waits until a store has this height.
 async fn reach(what: &str, height: i64, mut position: impl AsyncFnMut() -> i64) {
     let mut progress = Progress::new(&format!("{what} to reach height {height}"));
@@ -158,7 +160,14 @@ async fn compare_redis(server: &Server, chain: &Chain, height: i64) {
         "blocks are missing, or differ"
     );
     let place = |receipt: &Value| (receipt["height"].as_u64().unwrap(), receipt["index"].as_u64().unwrap());
-    let receipts: BTreeSet<(u64, u64)> = all("transaction").await.iter().map(place).collect();
+    let receipts = all("transaction").await;
+    let failed =
+        receipts.iter().filter_map(|receipt| receipt["failure"].as_str().zip(receipt["failedAction"].as_u64()));
+    assert_eq!(
+        failed.collect::<BTreeSet<_>>(),
+        BTreeSet::from([("CapExceeded", 0), ("HolderFrozen", 1), ("InsufficientBalance", 2)])
+    );
+    let receipts: BTreeSet<(u64, u64)> = receipts.iter().map(place).collect();
     let applied =
         log.values().filter(|event| event.r#type == "TransactionApplied" && event.height.cast_signed() >= first);
     let applied: BTreeSet<(u64, u64)> =
@@ -209,6 +218,7 @@ async fn cassandra_mongodb_and_redis_match_the_event_log_despite_kills() {
     }
     // The cache does not start at the first block, so count from here.
     let (executed, height) = (chain.wait_for_transactions(0), chain.height().await);
+    chain.wait_for_height(scenario::run(chain.grpc(0), chain.key()).await.cast_unsigned());
     chain.wait_for_transactions(executed + 1_100);
     chain.wait_for_height(height + 110);
     // The chain continues with empty blocks.

@@ -7,6 +7,8 @@ use bizra_proto::v1;
 use bizra_test_support::wait_for_count;
 use prost::Message as _;
 
+use crate::scenario;
+
 /// Reads all events and skips records that are not after the last position in their partition. Returns the events and
 /// the number of skipped records.
 fn read_deduplicated(kafka: &Kafka) -> (Log, usize) {
@@ -40,6 +42,7 @@ async fn a_consumer_that_deduplicates_by_position_sees_every_event_once_despite_
     let kills = kills(8);
     let load = chain.load(3 * kills + 120);
     chain.release_excessive_stake();
+    let actions = tokio::spawn(scenario::run(chain.grpc(0), chain.key()));
     // Continue until at least one kill has interrupted a write, which depends on timing.
     for round in 0..kills + 100 {
         if round >= kills && tokio::task::block_in_place(|| read_deduplicated(&kafka)).1 > 0 {
@@ -60,12 +63,27 @@ async fn a_consumer_that_deduplicates_by_position_sees_every_event_once_despite_
     // Each transfer has three events.
     chain.wait_for_transactions(3_500);
     drop(load);
+    chain.wait_for_height(actions.await.unwrap().cast_unsigned());
     let height = chain.height().await;
     tokio::task::block_in_place(|| wait_for_count("the height on the topics", height, || Some(kafka.progress())));
     let (mut events, again) = tokio::task::block_in_place(|| read_deduplicated(&kafka));
     events.retain(|(at, _), _| *at <= height);
     let expected = chain.log(height).await;
     assert!(expected.values().any(|event| event.amount == Some(i64::MAX.cast_unsigned())));
+    for kind in [
+        "Transferred",
+        "AssetCreated",
+        "AssetTransferred",
+        "AssetMinted",
+        "AssetBurned",
+        "AssetClawedBack",
+        "AssetUpdated",
+        "HolderUpdated",
+        "KeysUpdated",
+        "TransactionFailed",
+    ] {
+        assert!(events.values().any(|event| event.r#type == kind && event.action.is_some()), "no action has {kind}");
+    }
     assert!(again > 0, "no projection was killed in the middle of a write");
     assert!(events == expected, "{} events are on the topics, but the log has {}", events.len(), expected.len());
     assert!(events.len() > 10_000, "{} events", events.len());
