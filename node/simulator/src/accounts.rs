@@ -18,8 +18,14 @@ pub(crate) const FUNDED_HOSTILE: std::ops::Range<usize> = CLIENTS.end..CLIENTS.e
 /// A funded hostile account that never pays a fee.
 pub(crate) const FEE_EVADER: usize = FUNDED_HOSTILE.end;
 
+/// The accounts that use assets, atomic transactions and key lists.
+pub(crate) const TRADERS: std::ops::Range<usize> = FEE_EVADER + 1..FEE_EVADER + 9;
+
+/// The traders that the genesis funds. It funds no later account.
+pub(crate) const FUNDED_TRADERS: std::ops::Range<usize> = TRADERS.start..TRADERS.end - 3;
+
 /// Hostile accounts that never have funds. They are the last accounts.
-pub(crate) const UNFUNDED_HOSTILE: std::ops::Range<usize> = FEE_EVADER + 1..FEE_EVADER + 3;
+pub(crate) const UNFUNDED_HOSTILE: std::ops::Range<usize> = TRADERS.end..TRADERS.end + 2;
 
 /// The conventional burn address, which is a point of small order.
 pub(crate) const ZERO_ADDRESS: Address = Address([0; 32]);
@@ -51,7 +57,7 @@ pub(crate) fn account_of(address: Address) -> Option<usize> {
 }
 
 /// Returns the chain ID that transactions use.
-fn chain() -> Option<ChainId> {
+pub(crate) fn chain() -> Option<ChainId> {
     ChainId::new("simulated")
 }
 

@@ -5,6 +5,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use crate::assets::Coverage;
 use crate::audit::Turnover;
 use crate::faults::{Fault, Faults};
 use crate::oracle::Violation;
@@ -38,6 +39,8 @@ pub struct Campaign {
     pub activations: u64,
     /// The total validator changes, by kind.
     pub turnover: Turnover,
+    /// The cases that the traders' transactions covered.
+    pub assets: Coverage,
     /// The total virtual time.
     pub virtual_milliseconds: u64,
     /// Longest recovery after the end of faults, in virtual milliseconds, and its seed.
@@ -96,6 +99,7 @@ pub fn run_scenario(scenario: Scenario, trace: Trace) -> Report {
         reported: 0,
         activations: 0,
         turnover: Turnover::default(),
+        assets: Coverage::default(),
         virtual_milliseconds: 0,
         recovery_milliseconds: 0,
         faults: Faults::default(),
@@ -143,10 +147,11 @@ pub fn cpu_nanoseconds() -> Option<u64> {
 
 fn collect(reports: &[Report], jobs: u64, elapsed: Duration, busy: Duration) -> Campaign {
     let sum = |of: fn(&Report) -> u64| reports.iter().map(of).sum();
-    let (mut faults, mut turnover) = (Faults::default(), Turnover::default());
+    let (mut faults, mut turnover, mut assets) = (Faults::default(), Turnover::default(), Coverage::default());
     for report in reports {
         faults.add(&report.faults);
         turnover.add(&report.turnover);
+        assets.add(&report.assets);
     }
     let all = reports.iter().flat_map(|report| report.violations.iter().map(|what| (report.seed, what.clone())));
     Campaign {
@@ -160,6 +165,7 @@ fn collect(reports: &[Report], jobs: u64, elapsed: Duration, busy: Duration) -> 
         reported: sum(|report| report.reported),
         activations: sum(|report| report.activations),
         turnover,
+        assets,
         virtual_milliseconds: sum(|report| report.virtual_milliseconds),
         slowest_recovery: reports
             .iter()
@@ -197,13 +203,13 @@ impl Campaign {
         u64::try_from(ratio).unwrap_or(u64::MAX)
     }
 
-    /// Returns the kinds of faults and validator changes that a campaign of this size should have covered but did not.
-    pub fn missing(&self) -> Vec<&'static str> {
+    /// Returns the faults, validator changes and asset cases that a campaign of this size should have covered but did not.
+    pub fn missing(&self) -> Vec<String> {
         if self.seeds < COVERING_SEEDS {
             return Vec::new();
         }
         let unchanged = self.turnover.by_kind().filter(|(_, count)| *count == 0).map(|(turn, _)| turn.name());
-        self.faults.missing().into_iter().chain(unchanged).collect()
+        self.faults.missing().into_iter().chain(unchanged).map(str::to_owned).chain(self.assets.missing()).collect()
     }
 
     /// Returns true if there is no violation and the coverage is complete.

@@ -121,8 +121,10 @@ faults! {
     TeasingBatch = "teasing_batch",
     /// A Byzantine validator sent thousands of tiny valid batches at once.
     BatchFlood = "batch_flood",
-    /// A Byzantine validator sent a batch that is valid only from protocol version 4.
+    /// A Byzantine validator sent a batch that is valid only from protocol version 5.
     NewerPayload = "newer_payload",
+    /// A Byzantine validator admitted a transaction in format 2 before protocol version 5.
+    EarlyFormat2 = "early_format_2",
     /// An account holder sent a valid transaction that should fail, be skipped or have no effect.
     HostileTransaction = "hostile_transaction",
     /// An account holder staked for, registered or activated a validator that no node runs.

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use bizra_driver::{Batch, Member, PublicKey};
 use bizra_ledger::{
-    Account, BlockAccounts, BlockEnvironment, Domain, Entries, EntryKey, LeaderRecord, Ordered, RECEIPT_BLOCKS,
-    RECENT_BLOCKS, Registry, Skip, Stake, Standing, State, StorageError, Validator, ValidatorSetRecord, is_reported,
+    Account, BlockAccounts, BlockEnvironment, Domain, Entries, EntryKey, Executed, LeaderRecord, Ordered,
+    RECEIPT_BLOCKS, RECENT_BLOCKS, Registry, Skip, Stake, Standing, State, StorageError, Validator, ValidatorSetRecord,
+    is_reported,
 };
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
@@ -14,10 +15,10 @@ use bizra_simplex::types::{Digest, Epoch, Signature};
 use bizra_simplex::{Block, Protocol, Rules, Version};
 use bizra_transaction::{Address, AnyTransaction, TraceId, TransactionId};
 
-use crate::accounts::{UNFUNDED_HOSTILE, address};
+use crate::accounts::{FUNDED_TRADERS, address};
 use crate::keys::{DEAD_KEYS, KeyBook, dead_key_signature};
 use crate::oracle::VALID_PAYLOAD;
-use crate::random::{fold, fold_bytes};
+use crate::random::fold_bytes;
 use crate::schedule::{Schedule, key_of, node_of};
 
 /// Base units of stake for one unit of power.
@@ -69,13 +70,17 @@ impl State for BlockState<'_> {
     }
 
     fn count_accounts(&mut self) -> Result<u64, StorageError> {
-        Ok(self.accounts.values().filter(|account| **account != Account::default()).count() as u64)
+        Ok(count_used(self.accounts))
     }
 
     fn are_known(&mut self, ids: &[TransactionId], height: u64, _: Rules) -> Result<Vec<bool>, StorageError> {
         let stands = |id| self.receipts.get(id).is_some_and(|executed| height - executed <= RECEIPT_BLOCKS);
         Ok(ids.iter().map(stands).collect())
     }
+}
+
+fn count_used(accounts: &BTreeMap<Address, Account>) -> u64 {
+    accounts.values().filter(|account| **account != Account::default()).count() as u64
 }
 
 /// The accounts, stakes and validators of one volume.
@@ -118,9 +123,9 @@ impl Ledger {
         };
         let mut book = Book::default();
         let registry = Registry::genesis(members, parameters, schedule.policy(), &mut book);
-        let account = Account { balance: BALANCE, nonce: 0 };
+        let account = Account { balance: BALANCE, ..Account::default() };
         let accounts: BTreeMap<Address, Account> =
-            (0..UNFUNDED_HOSTILE.start).map(|number| (address(number), account)).collect();
+            (0..FUNDED_TRADERS.end).map(|number| (address(number), account)).collect();
         Self {
             keys,
             genesis_hash,
@@ -149,19 +154,18 @@ impl Ledger {
         }
     }
 
-    /// Executes the block after the last executed one.
-    pub(crate) fn execute(&mut self, digest: Digest, block: &Block, batches: &[Batch]) {
-        if let Err(error) = self.run(block, batches) {
-            self.broken = Some(error.to_string());
-        }
+    /// Executes the block after the last executed one. Returns `None` if that fails; see [`Self::broken`].
+    pub(crate) fn execute(&mut self, digest: Digest, block: &Block, batches: &[Batch]) -> Option<Executed> {
+        let executed = self.run(block, batches).inspect_err(|error| self.broken = Some(error.to_string()));
         self.height = block.height.0;
         self.recent.push_back(digest);
         if self.recent.len() > RECENT_BLOCKS as usize {
             self.recent.pop_front();
         }
+        executed.ok()
     }
 
-    fn run(&mut self, block: &Block, batches: &[Batch]) -> Result<(), StorageError> {
+    fn run(&mut self, block: &Block, batches: &[Batch]) -> Result<Executed, StorageError> {
         let height = block.height.0;
         let Self { keys, genesis_hash, book, accounts, receipts, registry, sums, recent, .. } = self;
         let transactions: Vec<Ordered<'_>> = batches.iter().filter_map(|batch| ordered(&batch.payload)).collect();
@@ -185,13 +189,10 @@ impl Ledger {
         });
         self.protocol = self.version(block.epoch).and_then(Protocol::known).unwrap_or(self.protocol);
         for account in executed.accounts.touched().iter().filter(|account| account.changed()) {
-            self.book.hash = fold(
-                fold_bytes(self.book.hash, &account.address.0),
-                account.account.balance ^ account.account.nonce << 48,
-            );
+            self.book.hash = fold_bytes(fold_bytes(self.book.hash, &account.address.0), &account.account.encode());
             self.accounts.insert(account.address, account.account);
         }
-        Ok(())
+        Ok(executed)
     }
 
     /// Hash over everything that execution has ever written.
@@ -286,6 +287,24 @@ impl Ledger {
         self.accounts.get(&address).copied().unwrap_or_default()
     }
 
+    /// The number of accounts in the state.
+    pub(crate) fn used_accounts(&self) -> u64 {
+        count_used(&self.accounts)
+    }
+
+    /// The stored value of an entry.
+    pub(crate) fn entry(&self, key: &EntryKey) -> Option<&[u8]> {
+        self.book.entries.get(key).map(Vec::as_slice)
+    }
+
+    /// The stored values of a domain.
+    pub(crate) fn entries(&self, domain: Domain) -> impl Iterator<Item = &[u8]> {
+        self.book
+            .entries
+            .range(EntryKey::single(domain)..=EntryKey::new(domain, [0xff; 32]))
+            .map(|(_, value)| &value[..])
+    }
+
     /// The stake of an account, as stored.
     pub(crate) fn stake(&self, owner: usize) -> Stake {
         let value = self.book.entries.get(&EntryKey::of(Domain::Stake, address(owner)));
@@ -300,9 +319,7 @@ impl Ledger {
 
     /// Recomputes the totals of all funds from every account and stake.
     pub(crate) fn sums(&self) -> Sums {
-        let stakes = self.book.entries.range(EntryKey::single(Domain::Stake)..).map_while(|(key, value)| {
-            (key.0[0] == Domain::Stake as u8).then(|| Stake::decode(value).map_or(0, |stake| u128::from(stake.total())))
-        });
+        let stakes = self.entries(Domain::Stake).flat_map(Stake::decode).map(|stake| u128::from(stake.total()));
         Sums {
             balances: self.accounts.values().map(|account| u128::from(account.balance)).sum(),
             stakes: stakes.sum(),
@@ -339,7 +356,7 @@ pub(crate) fn name_of(owner: usize) -> String {
 }
 
 /// Returns the payload's transaction, if it has one. The ledger ignores other payloads.
-fn ordered(payload: &[u8]) -> Option<Ordered<'_>> {
+pub(crate) fn ordered(payload: &[u8]) -> Option<Ordered<'_>> {
     let (header, bytes) = payload.split_at_checked(PAYLOAD_HEADER)?;
     let is_one = header.first() == Some(&VALID_PAYLOAD) && AnyTransaction::decode_any(bytes).is_ok();
     is_one.then_some(Ordered { batch: 0, offset: 0, trace: TraceId::default(), bytes })

@@ -29,6 +29,11 @@
 //! production rules of `bizra-ledger`. Each kind of change is counted ([`ChangeKind`]) and must occur, like a fault.
 //! The oracle sums all funds after every block and checks every validator set independently (E3, E4).
 //!
+//! # Assets
+//!
+//! In every run, traders use the actions of protocol version 5, and the oracle checks them against the model in
+//! [`assets`]. Each case is counted and must occur, like a fault.
+//!
 //! # Pace
 //!
 //! [`pace`] checks what a Byzantine validator can cost. The chain must keep a fifth of its normal block rate, and no
@@ -41,6 +46,7 @@
 pub mod absence;
 mod accounts;
 mod adversary;
+pub mod assets;
 mod audit;
 mod balances;
 pub mod campaign;
@@ -60,6 +66,7 @@ mod node;
 pub mod oracle;
 mod owners;
 pub mod pace;
+mod payloads;
 mod proposals;
 mod queue;
 mod random;

@@ -119,6 +119,11 @@ fn print_text(campaign: &Campaign, start: u64) {
     for (turn, count) in campaign.turnover.by_kind() {
         println!("  {:<23} {count}", turn.name());
     }
+    let [applied, failed, skipped] = campaign.assets.transactions();
+    println!("traders           {applied} transactions applied, {failed} failed, {skipped} skipped");
+    for (case, count) in campaign.assets.by_case() {
+        println!("  {case:<31} {count}");
+    }
     println!("faults            {}", campaign.faults_injected());
     for (fault, count) in campaign.faults.by_kind() {
         println!("  {:<23} {count}", fault.name());
@@ -167,6 +172,7 @@ fn to_json(campaign: &Campaign, start: u64) -> serde_json::Value {
         "evidence_reported": campaign.reported,
         "versions_activated": campaign.activations,
         "validator_changes": turnover,
+        "asset_cases": campaign.assets.by_case().collect::<serde_json::Value>(),
         "faults": faults,
         "missing": campaign.missing(),
         "violations": violations,

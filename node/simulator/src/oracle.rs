@@ -11,26 +11,19 @@ use bizra_simplex::types::{Digest, Epoch, View};
 use bizra_simplex::{Block, Certificate, Message, Protocol, SignedVote, Version, Vote, VoteKind};
 use sha2::{Digest as _, Sha256};
 
+use crate::assets::AssetAudit;
 use crate::audit::{Audit, Turnover};
 use crate::balances::Balances;
 use crate::keys::KeyBook;
 use crate::leaders::{Leaders, Turns};
 use crate::ledger::Ledger;
 use crate::node::EPOCH_START;
+use crate::payloads::is_valid_payload;
+pub use crate::payloads::{NEWER_PAYLOAD, VALID_PAYLOAD};
 use crate::schedule::{Schedule, key_of};
 use crate::sent_votes::SentVotes;
 use crate::store::{checkpoint, next_state, snapshot_root};
 use crate::witness::Witness;
-
-/// First byte of a payload that an application accepts.
-pub const VALID_PAYLOAD: u8 = 1;
-
-/// First byte of a payload that models a new kind of transaction. It is valid from protocol version 4.
-pub const NEWER_PAYLOAD: u8 = 4;
-
-fn is_valid_payload(payload: &[u8], version: u32) -> bool {
-    payload.first().is_some_and(|kind| *kind == VALID_PAYLOAD || (*kind == NEWER_PAYLOAD && version >= 4))
-}
 
 /// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,6 +105,7 @@ pub struct Oracle {
     ledgers: Vec<u64>,
     audit: Audit,
     balances: Balances,
+    assets: AssetAudit,
     /// The block from which each epoch starts.
     beginnings: BTreeSet<(u64, Digest)>,
     said: BTreeMap<(usize, u64, u64), SentVotes>,
@@ -143,6 +137,7 @@ impl Oracle {
             ledgers: vec![ledger.hash()],
             audit: Audit::new(&schedule, &ledger),
             balances: Balances::new(&ledger),
+            assets: AssetAudit::new(genesis_hash, &ledger),
             ledger,
             reported: BTreeSet::new(),
             schedule,
@@ -494,11 +489,14 @@ impl Oracle {
 
     /// Audits funds and validators when a block is executed for the first time.
     fn settle(&mut self, time: u64, node: usize, block: &Block, batches: &[Batch]) {
-        self.ledger.execute(block_digest(block), block, batches);
+        let executed = self.ledger.execute(block_digest(block), block, batches);
         self.ledgers.push(self.ledger.hash());
         let mut found = self.audit.block(&self.ledger);
         let version = self.ledger.version(block.epoch).unwrap_or_default();
         found.extend(self.balances.block(version, block, batches, &self.ledger));
+        if let Some(executed) = executed {
+            found.extend(self.assets.block(version, batches, &executed, &self.ledger));
+        }
         if let Some(set) = self.ledger.set_at_cutoff(block.height.0) {
             let is_bad = |node: usize| !self.honest.get(node).copied().unwrap_or(false);
             found.extend(self.audit.cutoff(set, &self.ledger, is_bad));
@@ -536,23 +534,26 @@ impl Oracle {
         &self.ledger
     }
 
+    pub(crate) fn assets(&self) -> &AssetAudit {
+        &self.assets
+    }
+
     /// How the validators have changed.
     pub fn turnover(&self) -> &Turnover {
         self.audit.turnover()
     }
 
-    /// Returns true if the origin signed the batch and the application accepts its payload under this version.
-    pub fn accepts(&self, batch: &Batch, version: Version) -> bool {
+    /// Returns true if the origin signed the batch.
+    pub fn is_signed(&self, batch: &Batch) -> bool {
         let digest = batch_digest(self.genesis_hash, batch);
         let origin = self.schedule.node(batch.epoch, batch.origin.0);
         origin.is_some_and(|origin| self.keys.verify(origin, &digest.0, batch.signature))
-            && is_valid_payload(&batch.payload, version.0)
     }
 
     /// D1: checks that an honest node's verdict on a batch is the one under the version of the batch's epoch.
     pub fn judged(&mut self, time: u64, node: usize, batch: &Batch, valid: bool) {
         let version = self.version(batch.epoch).unwrap_or_default();
-        if valid != self.accepts(batch, Version(version)) {
+        if valid != (self.is_signed(batch) && is_valid_payload(&batch.payload, version)) {
             self.accuse(time, node, format!("D1: a batch of version {version} is judged valid: {valid}"));
         }
     }

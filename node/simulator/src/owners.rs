@@ -10,6 +10,7 @@ use bizra_simplex::SignedVote;
 use bizra_transaction::{Ballot, Equivocation, KeyProof, Operation};
 
 use crate::accounts::{FUNDED_HOSTILE, address, ballot, operation};
+use crate::assets::TRADER_REQUESTS;
 use crate::hostile::HOSTILE_REQUESTS;
 use crate::ledger::{Ledger, STAKE_PER_POWER, name_of};
 use crate::queue::Scheduled;
@@ -48,13 +49,16 @@ fn power(ledger: &Ledger, latest: &ValidatorSetRecord, owner: usize) -> (u64, u6
 }
 
 impl World {
-    /// Generates the requests of owners and hostile accounts at random for each newly executed block.
+    /// Generates the requests of owners, hostile accounts and traders at random for each newly executed block.
     pub(crate) fn orders(&mut self) {
         let owners = self.scenario.schedule.blocks().map(|blocks| 1_000 * REQUESTS_PER_EPOCH / blocks);
         let hostile = self.scenario.hostile_accounts.then_some(HOSTILE_REQUESTS);
+        let traders = self.scenario.hostile_accounts.then_some(TRADER_REQUESTS);
         while self.owners.height < self.oracle.ledger().height() {
             self.owners.height += 1;
-            for (per_thousand, request) in [(owners, Scheduled::Order), (hostile, Scheduled::HostileRequest)] {
+            for (per_thousand, request) in
+                [(owners, Scheduled::Order), (hostile, Scheduled::HostileRequest), (traders, Scheduled::TraderRequest)]
+            {
                 if per_thousand.is_some_and(|per_thousand| self.random.chance(per_thousand)) {
                     let delay = self.random.between(1, 100);
                     self.schedule(delay, request);

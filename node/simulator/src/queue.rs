@@ -25,6 +25,7 @@ pub(crate) enum Scheduled {
     Payload,
     Order,
     HostileRequest,
+    TraderRequest,
     Attack { node: usize },
     Repentance { node: usize },
 }

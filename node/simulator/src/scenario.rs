@@ -90,7 +90,7 @@ pub struct Scenario {
     pub payload_interval: u64,
     /// Whether clients pause occasionally.
     pub clients_pause: bool,
-    /// Whether hostile account holders send transactions.
+    /// Whether hostile account holders and traders send transactions.
     pub hostile_accounts: bool,
     /// Whether honest owners vote for admission by approval once the protocol version allows it.
     pub adopts_approval: bool,
@@ -162,7 +162,9 @@ impl Scenario {
         let governance = &mut Random::new(seed ^ 0x0a99_70a1);
         let admission = governance.pick(&[Admission::Stake, Admission::Approval]);
         let policy = Policy { admission, minimum_fee: governance.below(2) };
-        let schedule = if old { schedule.beginning_with(Protocol::V1) } else { schedule.with_policy(policy) };
+        let first = if old { governance.pick(&[Protocol::V1, Protocol::V1, Protocol::V4]) } else { Protocol::LATEST };
+        let schedule =
+            schedule.beginning_with(first).with_policy(if first >= Protocol::V4 { policy } else { Policy::default() });
         // Some networks are local, so views are fast and the hundreds of slots in a signing record wrap around.
         let local = random.chance(120);
         let distant = !local && random.chance(100);

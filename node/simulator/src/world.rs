@@ -10,6 +10,7 @@ use bizra_simplex::{Block, Message, Protocol, Record, VoteKind};
 use bytes::Bytes;
 
 use crate::adversary::{Adversary, Sends};
+use crate::assets::Coverage;
 use crate::audit::Turnover;
 use crate::disk::Failure;
 use crate::faults::{Fault, Faults};
@@ -19,6 +20,7 @@ use crate::network::{Network, Order};
 use crate::node::{Clocks, Node};
 use crate::oracle::{Oracle, Violation};
 use crate::owners::Owners;
+use crate::payloads::accepts;
 use crate::queue::{Queue, Scheduled};
 use crate::random::{Random, fold, fold_bytes};
 use crate::scenario::Scenario;
@@ -76,6 +78,8 @@ pub struct Report {
     pub activations: u64,
     /// How validators changed.
     pub turnover: Turnover,
+    /// The cases that the traders' transactions covered.
+    pub assets: Coverage,
     /// Virtual milliseconds.
     pub virtual_milliseconds: u64,
     /// Virtual milliseconds from the end of the fault phase until all pending work was complete.
@@ -148,7 +152,7 @@ impl World {
             let (book, schedule) = (Arc::clone(&book), &scenario.schedule);
             let mut node = Node::new(index, count, schedule, Arc::clone(&book), &genesis, genesis_hash, clocks);
             if let Some(binary) = scenario.upgrades.get(index).copied().flatten() {
-                node.install(Protocol::V1);
+                node.install(schedule.first());
                 upgrades.push((index, binary));
             }
             node.adversary = scenario
@@ -256,6 +260,7 @@ impl World {
             evidence: self.evidence,
             reported: self.oracle.reported(),
             turnover: self.oracle.turnover().clone(),
+            assets: self.oracle.assets().coverage.clone(),
             activations: u64::from(self.oracle.last_version() - self.scenario.schedule.first().version().0),
             virtual_milliseconds: self.now,
             recovery_milliseconds: self.now - healed_at,
@@ -338,7 +343,7 @@ impl World {
             Scheduled::Verified { node, incarnation, batch: Unverified { digest, batch, protocol } } => {
                 // Check what the production verifier checks: the origin's signature and the transactions.
                 if self.nodes[node].incarnation == incarnation {
-                    let valid = self.oracle.accepts(&batch, protocol.version());
+                    let valid = self.oracle.is_signed(&batch) && accepts(&batch.payload, protocol);
                     if self.nodes[node].adversary.is_none() {
                         self.oracle.judged(self.now, node, &batch, valid);
                     }
@@ -364,6 +369,7 @@ impl World {
             Scheduled::Payload => self.inject(),
             Scheduled::Order => self.order(),
             Scheduled::HostileRequest => self.hostile_request(),
+            Scheduled::TraderRequest => self.trader_request(),
             Scheduled::Repentance { node } => {
                 if let Some(adversary) = &mut self.nodes[node].adversary {
                     adversary.become_honest();

@@ -1,6 +1,7 @@
 //! Fuzz targets. Each one checks the invariants of a decoder of untrusted input, and panics if they do not hold.
 //! `tests/it/corpus.rs` runs all targets on the stored corpora, and `make fuzz` searches for new inputs.
 
+mod assets;
 mod rest;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -43,6 +44,10 @@ pub const TARGETS: &[Target] = &[
     ("consensus", consensus),
     ("signing_record", signing_record),
     ("transaction", transaction),
+    ("format_2", assets::format_2),
+    ("unsigned_message", assets::unsigned_message),
+    ("key_list", assets::key_list),
+    ("asset_entry", assets::asset_entry),
     ("address", address),
     ("receipt", receipt),
     ("batch", batch),
@@ -232,6 +237,10 @@ fn grpc_requests(data: &[u8]) {
     let _ = v1::SubmitRequest::decode(data);
     let _ = v1::GetTransactionRequest::decode(data);
     let _ = v1::GetAccountRequest::decode(data);
+    let _ = v1::GetAccountKeysRequest::decode(data);
+    let _ = v1::GetAssetRequest::decode(data);
+    let _ = v1::ListAssetsRequest::decode(data);
+    let _ = v1::GetHoldingRequest::decode(data);
     let _ = v1::GetBlockRequest::decode(data);
     let _ = v1::GetChainRequest::decode(data);
     let _ = v1::GetProofRequest::decode(data);

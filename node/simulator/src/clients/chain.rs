@@ -58,7 +58,7 @@ pub(super) struct Chain {
 impl Chain {
     pub(super) fn new(protocol: Protocol) -> Result<Self, String> {
         let mut stored = Stored::default();
-        stored.accounts.insert(address(SENDER), Account { balance: BALANCE, nonce: 0 });
+        stored.accounts.insert(address(SENDER), Account { balance: BALANCE, ..Account::default() });
         let parameters = Parameters { protocol_version: protocol.version().0, ..Parameters::default() };
         let registry = Registry::genesis(Vec::new(), parameters, Policy::default(), &mut stored.entries);
         let sums = Sums { next_cutoff: u64::MAX, ..Sums::default() };

@@ -1,5 +1,8 @@
 //! The simulation finds no violation over many seeds, and each seed is deterministic.
 
+use std::collections::BTreeSet;
+
+use bizra_simplex::Protocol;
 use bizra_simulator::campaign::{self, COVERING_SEEDS};
 use bizra_simulator::{Behavior, ChangeKind, Fault, Scenario, Trace};
 
@@ -17,6 +20,7 @@ fn no_invariant_is_violated() {
     assert!(campaign.reported > 0, "no equivocation was reported on chain");
     assert!(campaign.activations > 0, "no newer version of the protocol was ever activated");
     assert!(campaign.epochs > SEEDS, "only {} epochs ended", campaign.epochs);
+    assert_eq!(campaign.assets.missing(), Vec::<String>::new());
     for turn in [
         ChangeKind::Join,
         ChangeKind::Leave,
@@ -68,13 +72,21 @@ fn the_same_seeds_give_the_same_hash_on_any_number_of_threads() {
 fn networks_upgraded_while_they_run_activate_the_new_version_and_laggards_follow() {
     let upgraded = |seed: &u64| Scenario::new(*seed).upgrades.iter().any(Option::is_some);
     let (mut activated, mut followed) = (0, 0);
+    let (mut early, mut traded_after) = (0, BTreeSet::new());
     for seed in (20_000..).filter(upgraded).take(24) {
         let report = campaign::run_seed(seed, Trace::Off);
         assert!(report.violations.is_empty(), "seed {seed}: {:#?}", report.violations);
         activated += report.activations;
         followed += u64::from(report.activations > 0 && report.faults.of(Fault::OldBinary) > 0);
+        early += report.faults.of(Fault::EarlyFormat2);
+        let [applied, ..] = report.assets.transactions();
+        if applied > 0 {
+            traded_after.insert(Scenario::new(seed).schedule.first());
+        }
     }
     assert!(activated > 4 && followed > 0, "{activated} activated, {followed} of them without a laggard that follows");
+    assert!(early > 0, "no validator admitted format 2 before its epoch");
+    assert_eq!(traded_after, [Protocol::V1, Protocol::V4].into(), "format 2 must work after each kind of upgrade");
 }
 
 /// D4: with full quotas, nodes fetch bodies beyond them and drop some again, while they crash and change epochs.

@@ -1,6 +1,7 @@
 //! Integration tests of the simulator, grouped by topic.
 #![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
+mod assets;
 mod campaign;
 mod clients;
 mod clocks;
