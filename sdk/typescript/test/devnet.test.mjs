@@ -14,7 +14,9 @@ test('on a devnet', { concurrency: true, timeout: 300_000 }, async (t) => {
   const devnet = await startDevnet();
   t.after(devnet.stop);
   const network = await openBank(devnet);
-  const suites = [readingTests, deliveryTests, journalTests, assetTests];
-  const tests = suites.flatMap((suite) => Object.entries(suite(network)));
-  await Promise.all(tests.map(([name, run]) => t.test(name, run)));
+  // The asset tests submit without retries, so they must not compete with the delivery tests' bursts.
+  for (const suites of [[readingTests, deliveryTests, journalTests], [assetTests]]) {
+    const tests = suites.flatMap((suite) => Object.entries(suite(network)));
+    await Promise.all(tests.map(([name, run]) => t.test(name, run)));
+  }
 });
