@@ -2,9 +2,20 @@
 
 fn main() -> std::io::Result<()> {
     let out = std::path::PathBuf::from(std::env::var("OUT_DIR").map_err(std::io::Error::other)?);
-    let files =
-        ["accounts", "admin", "events", "history", "ledger", "peer", "peering", "relay", "submissions", "topics"]
-            .map(|name| format!("proto/bizra/node/v1/{name}.proto"));
+    let files = [
+        "accounts",
+        "admin",
+        "assets",
+        "events",
+        "history",
+        "ledger",
+        "peer",
+        "peering",
+        "relay",
+        "submissions",
+        "topics",
+    ]
+    .map(|name| format!("proto/bizra/node/v1/{name}.proto"));
     // Without these lines, Cargo reruns this script whenever any file in the package is modified.
     for file in &files {
         println!("cargo::rerun-if-changed={file}");

@@ -12,7 +12,12 @@ pub struct Account {
     pub balance: u64,
     /// Number of nonces consumed so far, which is the nonce that the next transaction must carry.
     pub nonce: u64,
+    /// True if the account has set keys. Its address is then a key only if the list contains it.
+    pub has_keys: bool,
 }
+
+/// The bit of the stored nonce that holds [`Account::has_keys`]. No account can send enough to reach it.
+const HAS_KEYS: u64 = 1 << 63;
 
 impl Account {
     /// Size of the stored form.
@@ -22,7 +27,7 @@ impl Account {
     pub fn encode(self) -> [u8; Self::BYTES] {
         let mut bytes = [0; Self::BYTES];
         bytes[..8].copy_from_slice(&self.balance.to_be_bytes());
-        bytes[8..].copy_from_slice(&self.nonce.to_be_bytes());
+        bytes[8..].copy_from_slice(&(self.nonce | if self.has_keys { HAS_KEYS } else { 0 }).to_be_bytes());
         bytes
     }
 
@@ -30,8 +35,8 @@ impl Account {
     pub fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
         let mut fields = Fields(bytes);
         let mut read = || {
-            let account = Self { balance: fields.u64()?, nonce: fields.u64()? };
-            fields.end().map(|()| account)
+            let (balance, nonce) = (fields.u64()?, fields.u64()?);
+            fields.end().map(|()| Self { balance, nonce: nonce & !HAS_KEYS, has_keys: nonce & HAS_KEYS != 0 })
         };
         read().ok_or_else(|| StorageError::Corrupt("a stored account cannot be decoded".to_owned()))
     }
@@ -64,7 +69,7 @@ impl Touched {
 pub struct BlockAccounts {
     slots: HashMap<Address, Slot>,
     touched: Vec<Touched>,
-    created: u64,
+    growth: i64,
 }
 
 impl BlockAccounts {
@@ -102,6 +107,11 @@ impl BlockAccounts {
         Ok(())
     }
 
+    /// Returns the slot of an account. Panics unless it was mentioned, because its balance would then be unknown.
+    pub(crate) fn slot(&self, address: &Address) -> Slot {
+        self.slots[address]
+    }
+
     /// Returns the account in a slot.
     pub fn get(&self, Slot(index): Slot) -> Account {
         self.touched.get(index as usize).map(|touched| touched.account).unwrap_or_default()
@@ -115,15 +125,20 @@ impl BlockAccounts {
     /// Replaces the account in a slot.
     pub fn set(&mut self, Slot(index): Slot, account: Account) {
         if let Some(touched) = self.touched.get_mut(index as usize) {
-            self.created += u64::from(touched.account == Account::default() && account != Account::default());
+            self.growth += i64::from(account != Account::default()) - i64::from(touched.account != Account::default());
             touched.account = account;
         }
     }
 
-    /// Returns the number of accounts that the block has created. An account never becomes unused again, because its
-    /// balance can leave it only together with a nonce.
-    pub fn created(&self) -> u64 {
-        self.created
+    /// Counts other new entries as this many accounts.
+    pub(crate) fn count_entries(&mut self, units: u64) {
+        self.growth = self.growth.saturating_add_unsigned(units);
+    }
+
+    /// Returns the block's change to the account count. An account becomes unused again if it has never sent a
+    /// transaction and pays its whole balance in another sender's.
+    pub fn growth(&self) -> i64 {
+        self.growth
     }
 
     /// Returns all touched accounts, in order of first mention.

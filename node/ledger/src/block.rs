@@ -10,7 +10,6 @@ use bizra_simplex::{Block, Protocol, Rules, Version};
 use bizra_transaction::{AnyAction, AnyTransaction, TraceId, Transaction, TransactionId, Verify};
 use bytes::Bytes;
 
-use crate::account_limit;
 use crate::accounts::BlockAccounts;
 use crate::effect::{self, Effect, Moment};
 use crate::execution::{ExecutionContext, Skip, Step, StepAction, Verdict, apply};
@@ -20,6 +19,7 @@ use crate::stored::StorageError;
 use crate::validator::{
     Entries, OperationContext, ProofChecks, RECENT_BLOCKS, Registry, Report, SideEffects, StakeTotals,
 };
+use crate::{account_limit, atomic};
 
 /// The storage that execution reads and changes, apart from the registry and the totals.
 pub trait State {
@@ -141,7 +141,7 @@ pub fn execute<S: State>(
     let height = block.height.0;
     let rules = protocol(registry, block.epoch)?.rules();
     let mut accounts = BlockAccounts::default();
-    let steps = plan(transactions, &mut accounts)?;
+    let steps = plan(transactions, &mut accounts, state.entries())?;
     let ids: Vec<TransactionId> = transactions.iter().map(|transaction| TransactionId::of(transaction.bytes)).collect();
     let known = state.are_known(&ids, height, rules)?;
     state.load(&mut accounts)?;
@@ -157,6 +157,7 @@ pub fn execute<S: State>(
         money: &mut sums.money,
         registry,
         accounts_before,
+        effects: Vec::new(),
         turn: OperationContext {
             rules,
             entries: state.entries(),
@@ -205,11 +206,14 @@ pub fn execute<S: State>(
                 effects.extend(of_operation.into_iter().map(|effect| (Moment::With(index), effect)));
             }
         }
+        let failed_action =
+            if let [Effect::ActionFailed { action }] = context.effects[..] { Some(action) } else { None };
+        effects.extend(context.effects.drain(..).map(|effect| (Moment::With(index), effect)));
         let trace = transactions.get(place).map(|transaction| transaction.trace).unwrap_or_default();
-        receipts.push((Receipt { id, height, index, failure, trace }, place));
+        receipts.push((Receipt { id, height, index, failure, failed_action, trace }, place));
     }
-    let account_count = accounts_before.map(|before| before.saturating_add(accounts.created()));
-    if let Some(count) = account_count.filter(|_| accounts.created() > 0) {
+    let account_count = context.account_count(&accounts);
+    if let Some(count) = account_count.filter(|_| accounts.growth() != 0) {
         account_limit::write_count(state.entries(), count)?;
     }
     if height == sums.next_cutoff {
@@ -223,11 +227,16 @@ pub fn execute<S: State>(
     Ok(Executed { accounts, account_count, charges_failures, skipped_views, receipts, skipped, effects, reports })
 }
 
-/// Decodes the transactions into execution steps, and registers the accounts that they touch.
-fn plan(transactions: &[Ordered<'_>], accounts: &mut BlockAccounts) -> Result<Vec<Step>, StorageError> {
+/// Decodes the transactions into execution steps, and announces the accounts and entries that they touch.
+fn plan(
+    transactions: &[Ordered<'_>],
+    accounts: &mut BlockAccounts,
+    entries: &mut impl Entries,
+) -> Result<Vec<Step>, StorageError> {
+    let mut mentions = atomic::Mentions::default();
     let mut steps = Vec::with_capacity(transactions.len());
     for ordered in transactions {
-        let Transaction { sender, terms, action, .. } =
+        let Transaction { sender, terms, action, envelope, .. } =
             AnyTransaction::decode_any(ordered.bytes).map_err(|error| invalid(&error))?;
         let slot = accounts.mention(sender);
         let action = match action {
@@ -236,10 +245,15 @@ fn plan(transactions: &[Ordered<'_>], accounts: &mut BlockAccounts) -> Result<Ve
             }
             AnyAction::Operation(operation) => StepAction::Operation(sender, operation),
             AnyAction::Ballot(ballot) => StepAction::Ballot(sender, Box::new(ballot)),
+            AnyAction::Atomic { actions, .. } => {
+                atomic::mention(&actions, accounts, &mut mentions);
+                StepAction::Atomic(sender, actions)
+            }
         };
         let (nonce, fee, expiry_height) = (terms.nonce, terms.fee, terms.expiry_height);
-        steps.push(Step { sender: slot, nonce, fee, expiry_height, action });
+        steps.push(Step { sender: slot, nonce, fee, expiry_height, action, envelope });
     }
+    entries.prefetch(&mentions.into_keys())?;
     Ok(steps)
 }
 

@@ -4,7 +4,7 @@
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
 use bizra_simplex::types::Digest;
-use bizra_transaction::{Address, Operation};
+use bizra_transaction::{Address, AssetId, Operation};
 
 use crate::failure::Failure;
 use crate::validator::{CutOff, Member, Registry, Report, SideEffects, StakeTotals};
@@ -23,6 +23,21 @@ pub enum Moment {
 /// A change that cannot be derived from the transactions alone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
+    /// An atomic transaction failed.
+    ActionFailed {
+        /// Index of the action that failed.
+        action: u8,
+    },
+    /// The sender of an atomic transaction paid the fee pool for new state entries. It precedes the other effects.
+    EntriesCharged {
+        /// Base units, above 0.
+        amount: u64,
+    },
+    /// An atomic transaction created an asset.
+    AssetCreated {
+        /// Its number.
+        asset: AssetId,
+    },
     /// Unbonded stake was returned to the balance of the transaction's sender.
     StakePaidOut {
         /// Base units, above 0.

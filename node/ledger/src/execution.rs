@@ -11,6 +11,8 @@
 //!    free.
 //! 5. From version 4: the sender's address is not of small order, the fee is at least the chain's minimum unless the
 //!    transaction is exempt, and the block has the proof checks left that the transaction needs.
+//! 6. From version 5: enough of the sender's keys have signed, and a transaction in format 2 names this chain's genesis.
+//!    Anybody can sign a transaction that names another sender, so it must not cost that sender anything.
 //!
 //! An included transaction fails if the sender cannot pay the amount, if it transfers the sender's last base unit to
 //! another account without a fee, or if it breaks a rule of its validator operation. Every account in the state has
@@ -29,13 +31,16 @@
 //!
 //! Under those versions, a failed transaction changes nothing, not even the nonce.
 
-use crate::account_limit;
+use crate::account_keys::is_authorized;
 use crate::accounts::{Account, BlockAccounts, Slot};
+use crate::effect::Effect;
 use crate::failure::Failure;
 use crate::stored::StorageError;
 use crate::validator::{Domain, Entries, EntryKey, OperationContext, OperationError, Registry, StakeTotals};
+use crate::{account_limit, atomic};
 use bizra_simplex::planted::{Bug, planted};
-use bizra_transaction::{Address, Ballot, Operation};
+use bizra_simplex::types::Epoch;
+use bizra_transaction::{Address, Ballot, Envelope, Operation, PartyAction};
 
 /// Number of blocks for which a receipt of version 1 or 2 prevents its transaction from executing again. It is also the
 /// maximum distance to the expiry height under those versions.
@@ -54,9 +59,15 @@ pub struct Step {
     pub expiry_height: u64,
     /// What it does.
     pub action: StepAction,
+    /// The genesis hash and the signers, in format 2.
+    pub envelope: Option<Envelope>,
 }
 
 impl Step {
+    pub(crate) fn signers<'a>(&'a self, sender: &'a Address) -> &'a [Address] {
+        self.envelope.as_ref().map_or(std::slice::from_ref(sender), |envelope| &envelope.signers)
+    }
+
     /// True if the sender has used the nonce.
     pub fn is_used(&self, accounts: &BlockAccounts) -> bool {
         self.nonce < accounts.get(self.sender).nonce
@@ -77,6 +88,8 @@ pub enum StepAction {
     Operation(Address, Box<Operation>),
     /// Casts an owner's vote.
     Ballot(Address, Box<Ballot>),
+    /// Performs all actions of this sender's transaction, or none.
+    Atomic(Address, Vec<PartyAction>),
 }
 
 /// The outcome of a transaction.
@@ -110,6 +123,8 @@ pub enum Skip {
     FeeTooLow,
     /// The block has used up the proof checks that the transaction could use. It may still apply.
     Busy,
+    /// Too few of the sender's keys signed it for this chain. It may still apply if the keys change.
+    Unauthorized,
 }
 
 /// Everything outside of accounts that a transaction may change.
@@ -124,10 +139,19 @@ pub struct ExecutionContext<'a, E> {
     pub accounts_before: Option<u64>,
     /// The rest of the context of an operation.
     pub turn: OperationContext<'a, E>,
+    /// The effects of the last atomic transaction, which the caller takes.
+    pub effects: Vec<Effect>,
+}
+
+impl<E> ExecutionContext<'_, E> {
+    /// The current number of accounts, under rules that limit it.
+    pub(crate) fn account_count(&self, accounts: &BlockAccounts) -> Option<u64> {
+        self.accounts_before.map(|before| before.saturating_add_signed(accounts.growth()))
+    }
 }
 
 /// A sum overflowed 64 bits. The genesis bounds the supply, so the database must be inconsistent.
-fn supply_exceeded() -> StorageError {
+pub(crate) fn supply_exceeded() -> StorageError {
     StorageError::Corrupt("balances exceed the supply".to_owned())
 }
 
@@ -144,7 +168,6 @@ pub fn apply<E: Entries>(
     let mut sender = accounts.get(step.sender);
     sender.balance = sender.balance.checked_sub(step.fee).ok_or_else(supply_exceeded)?;
     sender.nonce = sender.nonce.checked_add(1).ok_or_else(supply_exceeded)?;
-    let fees = context.fees.checked_add(step.fee).ok_or_else(supply_exceeded)?;
     let verdict = perform_action(step, sender, accounts, context)?.map_or(Verdict::Applied, Verdict::Failed);
     if verdict == Verdict::Failed(Failure::BlockBusy) && context.turn.rules.shares_proof_checks {
         return Ok(Verdict::Skipped(Skip::Busy));
@@ -158,7 +181,7 @@ pub fn apply<E: Entries>(
         }
         accounts.set(step.sender, sender);
     }
-    *context.fees = fees;
+    *context.fees = context.fees.checked_add(step.fee).ok_or_else(supply_exceeded)?;
     Ok(verdict)
 }
 
@@ -179,6 +202,8 @@ fn check_inclusion<E: Entries>(
         return Ok(Some(Verdict::Failed(Failure::ExpiryTooFar)));
     } else if step.nonce != sender.nonce {
         (Skip::Early, Failure::BadNonce)
+    } else if !is_signed_by_sender(step, accounts, &context.turn)? {
+        return Ok(Some(Verdict::Skipped(Skip::Unauthorized)));
     } else if step.fee > sender.balance {
         (Skip::Unpaid, Failure::InsufficientBalance)
     } else if context.turn.rules.charges_failures && !may_send(accounts.address(step.sender), &sender, &context.turn)? {
@@ -191,11 +216,24 @@ fn check_inclusion<E: Entries>(
     Ok(Some(if context.turn.rules.charges_failures { Verdict::Skipped(skip) } else { Verdict::Failed(failure) }))
 }
 
+/// True if the sender's keys have signed the transaction for this chain.
+fn is_signed_by_sender<E: Entries>(
+    step: &Step,
+    accounts: &BlockAccounts,
+    turn: &OperationContext<'_, E>,
+) -> Result<bool, StorageError> {
+    let Some(address) = accounts.address(step.sender) else { return Ok(false) };
+    let has_format_2 = turn.rules.has_format_2 || planted(Bug::Format2BeforeEpoch);
+    let is_for_chain = |envelope: &Envelope| has_format_2 && envelope.genesis_hash == (turn.domain)(Epoch(0));
+    Ok(step.envelope.as_ref().is_none_or(is_for_chain)
+        && is_authorized((address, accounts.get(step.sender)), step.signers(&address), |key| turn.entries.get(key))?)
+}
+
 /// True if the minimum fee does not apply. Owners may have no balance, and must always be able to repair the set and to
 /// lower the minimum.
 fn is_exempt(step: &Step, registry: &Registry) -> bool {
     match step.action {
-        StepAction::Transfer { .. } => planted(Bug::MinimumFeeUnchecked),
+        StepAction::Transfer { .. } | StepAction::Atomic(..) => planted(Bug::MinimumFeeUnchecked),
         StepAction::Operation(owner, _) | StepAction::Ballot(owner, _) => registry.is_privileged(owner),
     }
 }
@@ -230,7 +268,8 @@ fn perform_action<E: Entries>(
     accounts: &mut BlockAccounts,
     context: &mut ExecutionContext<'_, E>,
 ) -> Result<Option<Failure>, StorageError> {
-    let ExecutionContext { money, registry, accounts_before, turn, .. } = context;
+    let account_count = context.account_count(accounts);
+    let ExecutionContext { money, registry, turn, .. } = context;
     let result = match &step.action {
         StepAction::Transfer { recipient, amount } => {
             let Some(remaining) = sender.balance.checked_sub(*amount) else {
@@ -240,12 +279,12 @@ fn perform_action<E: Entries>(
             if empties && step.fee == 0 && turn.rules.charges_emptying {
                 return Ok(Some(Failure::FeeRequired));
             }
-            if let Some(before) = accounts_before
+            if let Some(count) = account_count
                 && *amount > 0
                 && accounts.get(*recipient) == Account::default()
             {
                 let parties = [step.sender, *recipient].map(|slot| accounts.address(slot));
-                if !account_limit::has_room(before.saturating_add(accounts.created()), parties, registry) {
+                if !account_limit::has_room(count, parties, registry) {
                     return Ok(Some(Failure::AccountLimitReached));
                 }
             }
@@ -261,6 +300,9 @@ fn perform_action<E: Entries>(
             registry.execute(operation, *owner, &mut sender.balance, money, turn)
         }
         StepAction::Ballot(owner, ballot) => registry.vote(**ballot, *owner, turn.entries),
+        StepAction::Atomic(address, actions) => {
+            return atomic::perform(step, actions, (*address, sender), accounts, context);
+        }
     };
     match result {
         Ok(()) => accounts.set(step.sender, sender),
@@ -311,7 +353,7 @@ mod tests {
         let mut accounts = BlockAccounts::default();
         let slots: Vec<Slot> = (0..balances.len()).map(|n| accounts.mention(Address([n as u8 + 1; 32]))).collect();
         for (&slot, &balance) in slots.iter().zip(balances) {
-            accounts.set(slot, Account { balance, nonce: 0 });
+            accounts.set(slot, Account { balance, ..Account::default() });
         }
         World { accounts, slots, fees: 0, protocol, policy: Policy::default(), staked: None, accounts_before: None }
     }
@@ -324,7 +366,7 @@ mod tests {
         fn run_at(&mut self, at: u64, from: usize, to: usize, nonce: u64, fee: u64, amount: u64) -> Verdict {
             let (sender, recipient) = (self.slots[from], self.slots[to]);
             let action = StepAction::Transfer { recipient, amount };
-            let step = Step { sender, nonce, fee, expiry_height: 200_000, action };
+            let step = Step { sender, nonce, fee, expiry_height: 200_000, action, envelope: None };
             let mut registry =
                 Registry::genesis(Vec::new(), Parameters::default(), self.policy, &mut Staked(None)).unwrap();
             let turn = OperationContext {
@@ -343,6 +385,7 @@ mod tests {
                 money: &mut money,
                 registry: &mut registry,
                 accounts_before: self.accounts_before,
+                effects: Vec::new(),
                 turn,
             };
             apply(&step, at, &mut self.accounts, &mut context).unwrap()
@@ -353,7 +396,7 @@ mod tests {
         }
 
         fn account(&self, number: usize) -> (u64, u64) {
-            let Account { balance, nonce } = self.accounts.get(self.slots[number]);
+            let Account { balance, nonce, .. } = self.accounts.get(self.slots[number]);
             (balance, nonce)
         }
     }

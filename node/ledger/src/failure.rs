@@ -65,11 +65,31 @@ pub enum Failure {
     AdmissionByStake = 29,
     /// The recipient has no account, and the ledger has reached its limit of accounts.
     AccountLimitReached = 30,
+    /// Too few of the acting party's keys signed.
+    PartyUnauthorized = 31,
+    /// No asset has this number.
+    UnknownAsset = 32,
+    /// The party does not hold the role that the action needs.
+    RoleRequired = 33,
+    /// The asset was created without the power that the action needs.
+    PowerDisabled = 34,
+    /// The asset is paused.
+    AssetPaused = 35,
+    /// The payer's or the recipient's holding is frozen.
+    HolderFrozen = 36,
+    /// The payer or the recipient is not on the asset's allowlist.
+    HolderNotAllowed = 37,
+    /// The mint would raise the supply above the cap.
+    CapExceeded = 38,
+    /// A key that the action adds to the account did not sign.
+    NewKeyUnsigned = 39,
+    /// The sender cannot pay for a new holding, asset or key list.
+    EntryChargeUnpaid = 40,
 }
 
 impl Failure {
     /// Every failure, in order of its number.
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 40] = [
         Self::BadNonce,
         Self::Expired,
         Self::InsufficientBalance,
@@ -100,6 +120,16 @@ impl Failure {
         Self::FeeRequired,
         Self::AdmissionByStake,
         Self::AccountLimitReached,
+        Self::PartyUnauthorized,
+        Self::UnknownAsset,
+        Self::RoleRequired,
+        Self::PowerDisabled,
+        Self::AssetPaused,
+        Self::HolderFrozen,
+        Self::HolderNotAllowed,
+        Self::CapExceeded,
+        Self::NewKeyUnsigned,
+        Self::EntryChargeUnpaid,
     ];
 
     /// Looks up a failure by its code.
@@ -140,6 +170,16 @@ impl Failure {
             Self::FeeRequired => "FeeRequired",
             Self::AdmissionByStake => "AdmissionByStake",
             Self::AccountLimitReached => "AccountLimitReached",
+            Self::PartyUnauthorized => "PartyUnauthorized",
+            Self::UnknownAsset => "UnknownAsset",
+            Self::RoleRequired => "RoleRequired",
+            Self::PowerDisabled => "PowerDisabled",
+            Self::AssetPaused => "AssetPaused",
+            Self::HolderFrozen => "HolderFrozen",
+            Self::HolderNotAllowed => "HolderNotAllowed",
+            Self::CapExceeded => "CapExceeded",
+            Self::NewKeyUnsigned => "NewKeyUnsigned",
+            Self::EntryChargeUnpaid => "EntryChargeUnpaid",
         }
     }
 }

@@ -4,8 +4,11 @@
 //! The crate does no I/O. It accesses storage through [`State`] and verifies signatures through [`BlockEnvironment`]. The
 //! node executes blocks on `RocksDB`, and the simulator on a disk model.
 
+mod account_keys;
 mod account_limit;
 mod accounts;
+mod asset;
+mod atomic;
 mod block;
 mod commitment;
 mod effect;
@@ -21,8 +24,10 @@ mod summary;
 mod validator;
 mod xof;
 
+pub use account_keys::{decode_keys, is_authorized};
 pub use account_limit::ACCOUNTS_MAX;
 pub use accounts::{Account, BlockAccounts, Slot, Touched};
+pub use asset::{Asset, Holding};
 pub use block::{BlockEnvironment, BlockOutcome, Executed, Ordered, Skipped, State, Sums, execute};
 pub use commitment::{LATTICE_BYTES, LtHash};
 pub use effect::{Effect, Moment, of_set};

@@ -5,7 +5,7 @@ use bizra_driver::batch::BATCH_PAYLOAD_MAX_BYTES;
 use bytes::{BufMut as _, Bytes, BytesMut};
 
 use bizra_transaction::TraceId;
-use bizra_transaction::{TRANSACTION_MAX_BYTES, TRANSACTION_MIN_BYTES};
+use bizra_transaction::{FORMAT_2_MAX_BYTES, TRANSACTION_MIN_BYTES};
 
 /// Payload layout version.
 const PAYLOAD_VERSION: u8 = 1;
@@ -74,7 +74,7 @@ impl<'a> Payload<'a> {
         let mut rest = entries;
         for index in 0..count {
             let (_, length, tail) = split_entry(rest).ok_or(LayoutError::Truncated)?;
-            if !(TRANSACTION_MIN_BYTES..=TRANSACTION_MAX_BYTES).contains(&length) {
+            if !(TRANSACTION_MIN_BYTES..=FORMAT_2_MAX_BYTES).contains(&length) {
                 return Err(LayoutError::EntryLength(index));
             }
             (_, rest) = tail.split_at_checked(length).ok_or(LayoutError::Truncated)?;

@@ -16,6 +16,8 @@ pub struct Receipt {
     pub index: u32,
     /// `None` if it was applied.
     pub failure: Option<Failure>,
+    /// Index of the action at which an atomic transaction failed. Proofs do not cover it.
+    pub failed_action: Option<u8>,
     /// Trace ID under which the transaction was submitted.
     pub trace: TraceId,
 }
@@ -42,6 +44,7 @@ impl From<Receipt> for v1::Receipt {
             transaction_id: receipt.id.0.to_vec(),
             height: receipt.height,
             index: receipt.index,
+            failed_action: receipt.failed_action.map(u32::from),
             failure: receipt.failure.map_or(String::new(), |failure| failure.reason().to_owned()),
         }
     }

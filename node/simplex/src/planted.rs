@@ -94,6 +94,16 @@ bugs! {
     ProbationEndless = "probation_endless",
     /// Anybody can spend from an address of small order.
     SmallOrderSpends = "small_order_spends",
+    /// A1: a transaction in format 2 is valid before protocol version 5.
+    Format2BeforeEpoch = "format_2_before_epoch",
+    /// A2: an account's first key can still sign after it was replaced.
+    RevokedKeyAccepted = "revoked_key_accepted",
+    /// A2: each signer counts twice toward the threshold.
+    SignerCountedTwice = "signer_counted_twice",
+    /// A3: the actions before a failed one take effect.
+    PartialExecution = "partial_execution",
+    /// A4: a frozen holder can send and receive.
+    FreezeIgnored = "freeze_ignored",
     /// Any account can use up the proof checks that members' owners need.
     ProofChecksShared = "proof_checks_shared",
     /// A transaction below the minimum fee is included.

@@ -22,6 +22,8 @@ pub enum Protocol {
     V3 = 3,
     /// Validators join by approval or on probation (E7, E8).
     V4 = 4,
+    /// Issued assets, atomic transactions and account keys (A1 to A5).
+    V5 = 5,
 }
 
 /// The rules that differ between versions.
@@ -67,14 +69,16 @@ pub struct Rules {
     pub has_restart_nonce: bool,
     /// The state counts its accounts, and a transfer that would create one beyond the limit fails (D7).
     pub limits_accounts: bool,
+    /// Transactions may use format 2, and with it assets and account keys (A1).
+    pub has_format_2: bool,
 }
 
 impl Protocol {
     /// All versions, in ascending order.
-    pub const ALL: [Self; 4] = [Self::V1, Self::V2, Self::V3, Self::V4];
+    pub const ALL: [Self; 5] = [Self::V1, Self::V2, Self::V3, Self::V4, Self::V5];
 
     /// The highest version.
-    pub const LATEST: Self = Self::V4;
+    pub const LATEST: Self = Self::V5;
 
     /// Returns the protocol with this version number, if this build supports it.
     pub fn known(version: Version) -> Option<Self> {
@@ -107,6 +111,7 @@ impl Protocol {
                 time_ahead_max_milliseconds: 3_600_000,
                 has_restart_nonce: false,
                 limits_accounts: false,
+                has_format_2: false,
             },
             Self::V2 => Rules { equivocations_max: EQUIVOCATIONS_MAX, ..Self::V1.rules() },
             Self::V3 => Rules {
@@ -131,6 +136,7 @@ impl Protocol {
                 limits_accounts: true,
                 ..Self::V3.rules()
             },
+            Self::V5 => Rules { has_format_2: true, ..Self::V4.rules() },
         }
     }
 }

@@ -2,12 +2,17 @@
 //! encodes to the same bytes.
 
 use bizra_simplex::Protocol;
+use bizra_simplex::planted::{Bug, planted};
+use bizra_simplex::types::Signature;
 use bytes::Bytes;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 
+use super::action::{Action, AnyAction, Debit, TRANSFER};
 use super::ballot::Ballot;
+use super::format2::{self, Envelope, FORMAT_2_MAX_BYTES};
 use super::identifier::{Address, ChainId};
-use super::operation::Operation;
+use super::invalid::InvalidTransaction;
+use super::operation::{Operation, verify};
 
 /// Encoding version.
 pub(crate) const VERSION: u8 = 1;
@@ -15,15 +20,11 @@ pub(crate) const VERSION: u8 = 1;
 pub const MEMO_MAX_BYTES: usize = 512;
 /// Size of an encoded transaction without a body.
 pub const TRANSACTION_MIN_BYTES: usize = 154;
-/// Maximum size of an encoded transaction, in bytes: a transfer with the longest memo. Bounds how much is read before
-/// the sender is known.
+/// Maximum size of a transaction in format 1, in bytes: a transfer with the longest memo.
 pub const TRANSACTION_MAX_BYTES: usize = 196 + MEMO_MAX_BYTES;
 
 pub(crate) const SIGNATURE_BYTES: usize = 64;
 pub(crate) const SIGNATURE_DOMAIN: &[u8] = b"bizra/v1/transaction\0";
-
-/// The kind number of a transfer.
-const TRANSFER: u8 = 1;
 
 /// Why bytes are not a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -32,16 +33,22 @@ pub enum DecodeError {
     #[error("the transaction is truncated; the minimum size is {TRANSACTION_MIN_BYTES} bytes")]
     Truncated,
     /// More bytes than any transaction may have.
-    #[error("the transaction has {0} bytes; at most {TRANSACTION_MAX_BYTES} are allowed")]
+    #[error(
+        "the transaction has {0} bytes; at most {TRANSACTION_MAX_BYTES} are allowed, or {FORMAT_2_MAX_BYTES} in format 2, \
+         which needs protocol version 5"
+    )]
     TooLarge(usize),
     /// Bytes follow the signature.
     #[error("the transaction has trailing bytes after the signature")]
     TrailingBytes,
     /// A version this build does not know.
-    #[error("transaction version {0} is unknown; this node reads version {VERSION}")]
+    #[error("transaction version {0} is unknown; format 1 always exists, and format 2 needs protocol version 5")]
     UnknownVersion(u8),
     /// A kind that the protocol version does not have.
-    #[error("transaction kind {0} is unknown; kinds 1 to 10 always exist, and kinds 11 and 12 need protocol version 4")]
+    #[error(
+        "transaction kind {0} is unknown; format 1 has kinds 1 to 10, and 11 and 12 from protocol version 4; format 2 \
+         has kinds 2 to 20"
+    )]
     UnknownKind(u8),
     /// The chain id is not a zero-padded chain name.
     #[error("the chain ID must be 1 to 32 characters of a-z, 0-9 and '-', padded with zeros")]
@@ -136,143 +143,27 @@ fn sign(
     key: &SigningKey,
     body: impl FnOnce(&mut Vec<u8>) -> Result<(), DecodeError>,
 ) -> Result<Bytes, DecodeError> {
-    let mut buffer = message(Address(VerificationKeyBytes::from(key).into()), terms, kind, body)?;
+    let mut buffer = header(SIGNATURE_DOMAIN, [VERSION, kind], Address(VerificationKeyBytes::from(key).into()), terms)?;
+    body(&mut buffer)?;
     let signature = key.sign(&buffer);
     buffer.extend_from_slice(&signature.to_bytes());
     Ok(Bytes::from(buffer).slice(SIGNATURE_DOMAIN.len()..))
 }
 
-/// Returns the bytes that the sender signs: the domain, and the transaction up to its signature.
-pub(crate) fn message(
-    sender: Address,
-    terms: &Terms,
-    kind: u8,
-    body: impl FnOnce(&mut Vec<u8>) -> Result<(), DecodeError>,
-) -> Result<Vec<u8>, DecodeError> {
+/// Returns the start of the message to sign: the domain, and the transaction up to its expiry height.
+pub(crate) fn header(domain: &[u8], first: [u8; 2], sender: Address, terms: &Terms) -> Result<Vec<u8>, DecodeError> {
     if terms.expiry_height == 0 {
         return Err(DecodeError::ZeroExpiryHeight);
     }
-    let mut buffer = Vec::with_capacity(SIGNATURE_DOMAIN.len() + 256);
-    buffer.extend_from_slice(SIGNATURE_DOMAIN);
-    buffer.extend_from_slice(&[VERSION, kind]);
+    let mut buffer = Vec::with_capacity(domain.len() + 256);
+    buffer.extend_from_slice(domain);
+    buffer.extend_from_slice(&first);
     buffer.extend_from_slice(terms.chain.as_bytes());
     buffer.extend_from_slice(&sender.0);
     buffer.extend_from_slice(&terms.nonce.to_be_bytes());
     buffer.extend_from_slice(&terms.fee.to_be_bytes());
     buffer.extend_from_slice(&terms.expiry_height.to_be_bytes());
-    body(&mut buffer)?;
     Ok(buffer)
-}
-
-/// What a transaction of protocol versions 1 to 3 does. [`AnyAction`] also has the later kinds.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Action<'a> {
-    /// Moves funds from the sender to a recipient.
-    Transfer {
-        /// Receives the amount.
-        recipient: Address,
-        /// Base units.
-        amount: u64,
-        /// Any bytes.
-        memo: &'a [u8],
-    },
-    /// Changes the validator registry. Boxed: rare, and larger than a transfer.
-    Operation(Box<Operation>),
-}
-
-impl Action<'_> {
-    /// Stable name of the kind, for clients.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Self::Transfer { .. } => "Transfer",
-            Self::Operation(operation) => operation.name(),
-        }
-    }
-}
-
-/// What a transaction of any protocol version does.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AnyAction<'a> {
-    /// Moves funds from the sender to a recipient.
-    Transfer {
-        /// Receives the amount.
-        recipient: Address,
-        /// Base units.
-        amount: u64,
-        /// Any bytes.
-        memo: &'a [u8],
-    },
-    /// Changes the validator registry.
-    Operation(Box<Operation>),
-    /// Casts a vote.
-    Ballot(Ballot),
-}
-
-impl AnyAction<'_> {
-    /// Stable name of the kind, for clients.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Self::Transfer { .. } => "Transfer",
-            Self::Operation(operation) => operation.name(),
-            Self::Ballot(ballot) => ballot.name(),
-        }
-    }
-
-    pub(crate) fn kind(&self) -> u8 {
-        match self {
-            Self::Transfer { .. } => TRANSFER,
-            Self::Operation(operation) => operation.kind(),
-            Self::Ballot(ballot) => ballot.kind(),
-        }
-    }
-
-    pub(crate) fn write(&self, buffer: &mut Vec<u8>) -> Result<(), DecodeError> {
-        match self {
-            Self::Transfer { memo, .. } if memo.len() > MEMO_MAX_BYTES => {
-                return Err(DecodeError::MemoTooLong(memo.len()));
-            }
-            Self::Transfer { recipient, amount, memo } => {
-                buffer.extend_from_slice(&recipient.0);
-                buffer.extend_from_slice(&amount.to_be_bytes());
-                buffer.extend_from_slice(&(memo.len() as u16).to_be_bytes());
-                buffer.extend_from_slice(memo);
-            }
-            Self::Operation(operation) => operation.write(buffer)?,
-            Self::Ballot(ballot) => ballot.write(buffer),
-        }
-        Ok(())
-    }
-}
-
-/// An action that may take funds from the sender's balance.
-pub trait Debit {
-    /// The amount taken, without the fee, in base units.
-    fn debit(&self) -> u64;
-}
-
-impl Debit for Operation {
-    fn debit(&self) -> u64 {
-        if let Self::ReserveStake { amount } = self { *amount } else { 0 }
-    }
-}
-
-impl Debit for Action<'_> {
-    fn debit(&self) -> u64 {
-        match self {
-            Self::Transfer { amount, .. } => *amount,
-            Self::Operation(operation) => operation.debit(),
-        }
-    }
-}
-
-impl Debit for AnyAction<'_> {
-    fn debit(&self) -> u64 {
-        match self {
-            Self::Transfer { amount, .. } => *amount,
-            Self::Operation(operation) => operation.debit(),
-            Self::Ballot(_) => 0,
-        }
-    }
 }
 
 /// A decoded transaction of any protocol version.
@@ -287,21 +178,25 @@ pub struct Transaction<'a, A = Action<'a>> {
     pub terms: Terms,
     /// What it does.
     pub action: A,
-    /// The signature, unchecked.
+    /// The genesis hash and the signers, in format 2.
+    pub envelope: Option<Envelope>,
+    /// The first signature, unchecked. Format 1 has no other.
     pub signature: [u8; SIGNATURE_BYTES],
     signed: &'a [u8],
+    signatures: &'a [u8],
 }
 
 impl<'a> Transaction<'a> {
     /// Decodes one transaction of the kinds that [`Action`] has. Use [`AnyTransaction::decode_any`] for all kinds.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, DecodeError> {
-        let Transaction { sender, terms, action, signature, signed } = AnyTransaction::decode_for(bytes, Protocol::V3)?;
+        let Transaction { sender, terms, action, envelope, signature, signed, signatures } =
+            AnyTransaction::decode_for(bytes, Protocol::V3)?;
         let action = match action {
             AnyAction::Transfer { recipient, amount, memo } => Action::Transfer { recipient, amount, memo },
             AnyAction::Operation(operation) => Action::Operation(operation),
-            AnyAction::Ballot(ballot) => return Err(DecodeError::UnknownKind(ballot.kind())),
+            later => return Err(DecodeError::UnknownKind(later.kind()?)),
         };
-        Ok(Self { sender, terms, action, signature, signed })
+        Ok(Self { sender, terms, action, envelope, signature, signed, signatures })
     }
 }
 
@@ -311,53 +206,49 @@ impl<'a> AnyTransaction<'a> {
         Self::decode_for(bytes, Protocol::LATEST)
     }
 
-    /// Decodes one transaction that fills `bytes` exactly and whose kind exists in this protocol version. Never panics.
+    /// Decodes one transaction that fills `bytes` exactly and that this protocol version allows. Never panics.
     pub fn decode_for(bytes: &'a [u8], protocol: Protocol) -> Result<Self, DecodeError> {
-        if bytes.len() > TRANSACTION_MAX_BYTES {
-            return Err(DecodeError::TooLarge(bytes.len()));
+        Self::decode_detailed(bytes, protocol).map_err(|invalid| invalid.error)
+    }
+
+    /// Like [`Self::decode_for`], with an error that names the broken rule and the action.
+    pub fn decode_detailed(bytes: &'a [u8], protocol: Protocol) -> Result<Self, InvalidTransaction> {
+        let is_format_2 = bytes.first() == Some(&format2::VERSION)
+            && (protocol.rules().has_format_2 || planted(Bug::Format2BeforeEpoch));
+        if bytes.len() > if is_format_2 { FORMAT_2_MAX_BYTES } else { TRANSACTION_MAX_BYTES } {
+            return Err(DecodeError::TooLarge(bytes.len()).into());
         }
         let mut rest = bytes;
         let [version] = take(&mut rest)?;
-        if version != VERSION {
-            return Err(DecodeError::UnknownVersion(version));
+        if version != VERSION && !is_format_2 {
+            return Err(DecodeError::UnknownVersion(version).into());
         }
-        let [kind] = take(&mut rest)?;
+        let [kind_or_signers] = take(&mut rest)?;
         let chain = take(&mut rest)?;
         let sender = Address(take(&mut rest)?);
         let nonce = u64::from_be_bytes(take(&mut rest)?);
         let fee = u64::from_be_bytes(take(&mut rest)?);
         let expiry_height = u64::from_be_bytes(take(&mut rest)?);
-        let action = if kind == TRANSFER {
-            Self::decode_transfer(&mut rest)?
-        } else if protocol.rules().has_ballots
-            && let Some(ballot) = Ballot::read(kind, &mut rest)?
-        {
-            AnyAction::Ballot(ballot)
+        let (action, envelope, signers) = if is_format_2 {
+            let (action, envelope) = format2::read(sender, kind_or_signers, &mut rest)?;
+            (action, Some(envelope), kind_or_signers)
         } else {
-            AnyAction::Operation(Box::new(Operation::read(kind, &mut rest)?))
+            (AnyAction::read(kind_or_signers, protocol, &mut rest)?, None, 1)
         };
+        let (signed, signatures) = bytes.split_at(bytes.len() - rest.len());
         let signature = take(&mut rest)?;
+        for _ in 1..signers {
+            take::<SIGNATURE_BYTES>(&mut rest)?;
+        }
         if !rest.is_empty() {
-            return Err(DecodeError::TrailingBytes);
+            return Err(DecodeError::TrailingBytes.into());
         }
         let chain = ChainId::from_padded(chain).ok_or(DecodeError::MalformedChainId)?;
         if expiry_height == 0 {
-            return Err(DecodeError::ZeroExpiryHeight);
+            return Err(DecodeError::ZeroExpiryHeight.into());
         }
-        let (signed, _) = bytes.split_at_checked(bytes.len() - SIGNATURE_BYTES).ok_or(DecodeError::Truncated)?;
-        Ok(Self { sender, terms: Terms { chain, nonce, fee, expiry_height }, action, signature, signed })
-    }
-
-    fn decode_transfer(rest: &mut &'a [u8]) -> Result<AnyAction<'a>, DecodeError> {
-        let recipient = Address(take(rest)?);
-        let amount = u64::from_be_bytes(take(rest)?);
-        let memo_length = usize::from(u16::from_be_bytes(take(rest)?));
-        if memo_length > MEMO_MAX_BYTES {
-            return Err(DecodeError::MemoTooLong(memo_length));
-        }
-        let (memo, tail) = rest.split_at_checked(memo_length).ok_or(DecodeError::Truncated)?;
-        *rest = tail;
-        Ok(AnyAction::Transfer { recipient, amount, memo })
+        let terms = Terms { chain, nonce, fee, expiry_height };
+        Ok(Self { sender, terms, action, envelope, signature, signed, signatures })
     }
 }
 
@@ -369,8 +260,41 @@ impl<'a, A: Debit> Transaction<'a, A> {
 
     /// The message the signature is over, in two parts.
     pub fn signed_message(&self) -> [&'a [u8]; 2] {
-        [SIGNATURE_DOMAIN, self.signed]
+        [if self.envelope.is_some() { format2::SIGNATURE_DOMAIN } else { SIGNATURE_DOMAIN }, self.signed]
     }
+
+    /// The keys that sign. In format 1, that is the sender's address.
+    pub fn signers(&self) -> &[Address] {
+        self.envelope.as_ref().map_or(std::slice::from_ref(&self.sender), |envelope| &envelope.signers)
+    }
+
+    /// Each signer with its signature, unchecked.
+    pub fn signatures(&self) -> impl Iterator<Item = (Address, [u8; SIGNATURE_BYTES])> {
+        self.signers().iter().copied().zip(self.signatures.as_chunks().0.iter().copied())
+    }
+
+    /// True if every signature is valid. Only the ledger knows whether the signers may act for the parties.
+    pub fn has_valid_signatures(&self) -> bool {
+        let message = self.signed_message().concat();
+        self.signatures().all(|(key, signature)| verify(key.0, Signature(signature), &message))
+    }
+}
+
+pub(crate) fn write_memo(memo: &[u8], buffer: &mut Vec<u8>) -> Result<(), DecodeError> {
+    if memo.len() > MEMO_MAX_BYTES {
+        return Err(DecodeError::MemoTooLong(memo.len()));
+    }
+    buffer.extend_from_slice(&(memo.len() as u16).to_be_bytes());
+    buffer.extend_from_slice(memo);
+    Ok(())
+}
+
+pub(crate) fn read_memo<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], DecodeError> {
+    let length = usize::from(u16::from_be_bytes(take(rest)?));
+    if length > MEMO_MAX_BYTES {
+        return Err(DecodeError::MemoTooLong(length));
+    }
+    rest.split_off(..length).ok_or(DecodeError::Truncated)
 }
 
 pub(crate) fn take<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N], DecodeError> {

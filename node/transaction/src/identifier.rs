@@ -73,7 +73,7 @@ impl fmt::Debug for ChainId {
     }
 }
 
-/// An account: the Ed25519 public key of its owner.
+/// An Ed25519 public key, or the account whose first key it is.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Address(pub [u8; 32]);
 lower_hex!(Address);
@@ -97,7 +97,8 @@ fn without_sign(mut point: [u8; 32]) -> [u8; 32] {
     point
 }
 
-/// Identifies a signed transaction: the domain-separated SHA-256 of all its bytes.
+/// Identifies a signed transaction: the domain-separated SHA-256 of its bytes. In format 2 it excludes the
+/// signatures, because a co-signer could otherwise change it by signing again.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TransactionId(pub [u8; 32]);
 lower_hex!(TransactionId);
@@ -107,7 +108,7 @@ impl TransactionId {
     pub fn of(encoded: &[u8]) -> Self {
         let mut hash = Context::new(&SHA256);
         hash.update(TRANSACTION_ID_DOMAIN);
-        hash.update(encoded);
+        hash.update(crate::format2::without_signatures(encoded).unwrap_or(encoded));
         let mut id = [0; 32];
         id.copy_from_slice(hash.finish().as_ref());
         Self(id)

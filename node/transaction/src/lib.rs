@@ -1,21 +1,33 @@
 //! The ledger's signed transaction: its encoding, identifiers and operations. Signers (clients, and the operator on
 //! behalf of a validator's owner) and the nodes that execute transactions share this code.
 
+mod action;
 mod address;
+mod asset;
 mod authorization;
 mod ballot;
 mod codec;
+mod format2;
 mod identifier;
+mod instruction;
+mod invalid;
+mod keys;
 mod operation;
 mod unsigned;
 
+pub use action::{Action, AnyAction, Debit};
 pub use address::AddressError;
+pub use asset::{AssetCode, AssetDefinition, AssetId, DECIMALS_MAX, Powers, Roles, SUPPLY_MAX};
 pub use authorization::NodeAuthorization;
 pub use ballot::Ballot;
 pub use codec::{
-    Action, AnyAction, AnyTransaction, Debit, DecodeError, MEMO_MAX_BYTES, TRANSACTION_MAX_BYTES,
-    TRANSACTION_MIN_BYTES, Terms, Transaction, Transfer,
+    AnyTransaction, DecodeError, MEMO_MAX_BYTES, TRANSACTION_MAX_BYTES, TRANSACTION_MIN_BYTES, Terms, Transaction,
+    Transfer,
 };
+pub use format2::{ACTIONS_MAX, Envelope, FORMAT_2_MAX_BYTES, PARTIES_MAX, SIGNERS_MAX, weight};
 pub use identifier::{Address, ChainId, OPAQUE_CHAIN, TraceId, TransactionId};
+pub use instruction::{Instruction, PartyAction};
+pub use invalid::InvalidTransaction;
+pub use keys::{KEYS_MAX, KeyList};
 pub use operation::{Equivocation, KeyProof, Operation, Verify, verify};
 pub use unsigned::{UnsignedTransaction, WrongSignature};

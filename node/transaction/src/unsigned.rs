@@ -1,22 +1,28 @@
 //! A transaction before it is signed, for signers that keep their key elsewhere, such as an HSM.
 
+use bizra_simplex::Protocol;
 use bizra_simplex::types::Signature;
 use bytes::Bytes;
-use ed25519_zebra::SigningKey;
+use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 
-use super::codec::{AnyAction, AnyTransaction, DecodeError, SIGNATURE_BYTES, SIGNATURE_DOMAIN, Terms, message};
+use super::action::AnyAction;
+use super::codec::{AnyTransaction, DecodeError, SIGNATURE_BYTES, SIGNATURE_DOMAIN, Terms, VERSION, header};
+use super::format2::{self, Envelope};
 use super::identifier::Address;
+use super::invalid::InvalidTransaction;
 use super::operation::verify;
 
-/// A valid transaction without its signature.
+const _: () = assert!(SIGNATURE_DOMAIN.len() == format2::SIGNATURE_DOMAIN.len());
+
+/// A valid transaction without its signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnsignedTransaction {
-    sender: Address,
-    /// The message to sign, followed by a signature of zeros, so that the decoder can read it.
+    signers: Vec<Address>,
+    /// The message to sign, followed by signatures of zeros, so that the decoder can read it.
     padded: Vec<u8>,
 }
 
-/// A signature that the transaction's sender did not make over its message.
+/// The signature of this signer is missing, or is not over the transaction's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the signature is not that of {} over this transaction; sign the exact message with that key, using plain \
@@ -25,44 +31,92 @@ pub struct UnsignedTransaction {
 pub struct WrongSignature(pub Address);
 
 impl UnsignedTransaction {
-    /// Encodes an action of `sender` under these terms.
+    /// Encodes an action of `sender` under these terms, in format 1.
     pub fn new(sender: Address, terms: &Terms, action: &AnyAction<'_>) -> Result<Self, DecodeError> {
-        let mut padded = message(sender, terms, action.kind(), |buffer| action.write(buffer))?;
+        let mut padded = header(SIGNATURE_DOMAIN, [VERSION, action.kind()?], sender, terms)?;
+        action.write(&mut padded)?;
         padded.extend_from_slice(&[0; SIGNATURE_BYTES]);
-        Ok(Self { sender, padded })
+        Ok(Self { signers: vec![sender], padded })
+    }
+
+    /// Encodes an action in format 2. A transfer becomes an atomic transaction with one payment.
+    pub fn format_2(
+        sender: Address,
+        terms: &Terms,
+        envelope: &Envelope,
+        action: &AnyAction<'_>,
+    ) -> Result<Self, InvalidTransaction> {
+        let signers = envelope.signers.len() as u8;
+        let mut message = header(format2::SIGNATURE_DOMAIN, [format2::VERSION, signers], sender, terms)?;
+        format2::write(sender, envelope, action, &mut message)?;
+        Self::checked(message, signers)
     }
 
     /// Reads the result of [`Self::message`]. Returns `Ok(None)` if the bytes do not begin like such a message.
-    pub fn from_message(message: &[u8]) -> Result<Option<Self>, DecodeError> {
-        if !message.starts_with(SIGNATURE_DOMAIN) {
-            return Ok(None);
-        }
-        let padded = [message, &[0; SIGNATURE_BYTES]].concat();
-        let sender = AnyTransaction::decode_any(&padded[SIGNATURE_DOMAIN.len()..])?.sender;
-        Ok(Some(Self { sender, padded }))
+    pub fn from_message(message: &[u8]) -> Result<Option<Self>, InvalidTransaction> {
+        let signers = match message.split_at_checked(SIGNATURE_DOMAIN.len()) {
+            Some((SIGNATURE_DOMAIN, [VERSION, ..])) => 1,
+            Some((format2::SIGNATURE_DOMAIN, [format2::VERSION, signers, ..])) => *signers,
+            _ => return Ok(None),
+        };
+        Self::checked(message.to_vec(), signers).map(Some)
     }
 
-    /// The bytes that the sender must sign with Ed25519.
+    fn checked(mut padded: Vec<u8>, signers: u8) -> Result<Self, InvalidTransaction> {
+        padded.resize(padded.len() + usize::from(signers) * SIGNATURE_BYTES, 0);
+        let decoded = AnyTransaction::decode_detailed(&padded[SIGNATURE_DOMAIN.len()..], Protocol::LATEST)?;
+        Ok(Self { signers: decoded.signers().to_vec(), padded })
+    }
+
+    /// The keys that must sign, in the order of their signatures.
+    pub fn signers(&self) -> &[Address] {
+        &self.signers
+    }
+
+    /// The bytes that each signer must sign with Ed25519.
     pub fn message(&self) -> &[u8] {
-        &self.padded[..self.padded.len() - SIGNATURE_BYTES]
+        &self.padded[..self.padded.len() - self.signers.len() * SIGNATURE_BYTES]
     }
 
-    /// Decodes the fields. The signature is all zeros.
+    /// Decodes the fields. The signatures are all zeros.
     pub fn decode(&self) -> Result<AnyTransaction<'_>, DecodeError> {
         AnyTransaction::decode_any(&self.padded[SIGNATURE_DOMAIN.len()..])
     }
 
-    /// Checks the signature, and returns the signed transaction.
+    /// Checks the only signer's signature, and returns the signed transaction.
     pub fn attach(&self, signature: [u8; SIGNATURE_BYTES]) -> Result<Bytes, WrongSignature> {
-        if !verify(self.sender.0, Signature(signature), self.message()) {
-            return Err(WrongSignature(self.sender));
-        }
-        Ok([&self.message()[SIGNATURE_DOMAIN.len()..], &signature].concat().into())
+        self.attach_all(&[signature])
     }
 
-    /// Signs with the sender's key.
+    /// Finds a valid signature for each signer, in any order, and returns the signed transaction.
+    pub fn attach_all(&self, signatures: &[[u8; SIGNATURE_BYTES]]) -> Result<Bytes, WrongSignature> {
+        self.assemble(|signer| signatures.iter().copied().find(|one| verify(signer.0, Signature(*one), self.message())))
+    }
+
+    /// Signs with the only signer's key.
     pub fn sign(&self, key: &SigningKey) -> Result<Bytes, WrongSignature> {
-        self.attach(key.sign(self.message()).to_bytes())
+        self.sign_all(&[key])
+    }
+
+    /// Signs with the key of each signer. The keys may be in any order.
+    pub fn sign_all(&self, keys: &[&SigningKey]) -> Result<Bytes, WrongSignature> {
+        self.assemble(|signer| {
+            let key = keys.iter().find(|key| VerificationKeyBytes::from(**key).as_ref() == signer.0)?;
+            Some(key.sign(self.message()).to_bytes())
+        })
+    }
+
+    /// Returns the transaction with the signature that `signature_of` gives for each signer, without checking it.
+    pub fn assemble(
+        &self,
+        mut signature_of: impl FnMut(Address) -> Option<[u8; SIGNATURE_BYTES]>,
+    ) -> Result<Bytes, WrongSignature> {
+        let mut bytes = Vec::with_capacity(self.padded.len() - SIGNATURE_DOMAIN.len());
+        bytes.extend_from_slice(&self.message()[SIGNATURE_DOMAIN.len()..]);
+        for signer in &self.signers {
+            bytes.extend(signature_of(*signer).ok_or(WrongSignature(*signer))?);
+        }
+        Ok(bytes.into())
     }
 }
 

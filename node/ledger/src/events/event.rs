@@ -8,7 +8,9 @@ use bizra_proto::policy::Policy;
 use bizra_simplex::Version;
 use bizra_simplex::types::{Digest, Epoch, ValidatorIndex, View};
 
-use bizra_transaction::{Address, AnyAction, Operation, TraceId, TransactionId};
+use bizra_transaction::{
+    Address, AnyAction, AssetDefinition, AssetId, KeyList, Operation, Roles, TraceId, TransactionId,
+};
 
 use crate::failure::Failure;
 use crate::validator::Member;
@@ -82,6 +84,22 @@ event_kinds! {
     TransactionFailed,
     /// Funds moved between accounts.
     Transferred,
+    /// An asset was created.
+    AssetCreated,
+    /// A holder paid in an asset.
+    AssetTransferred,
+    /// The minter issued units of an asset.
+    AssetMinted,
+    /// The minter destroyed units that it held.
+    AssetBurned,
+    /// The controller moved a holder's funds.
+    AssetClawedBack,
+    /// The administrator reassigned roles, or paused or resumed an asset.
+    AssetUpdated,
+    /// The controller changed whether a holder is allowed or frozen.
+    HolderUpdated,
+    /// An account replaced its keys.
+    KeysUpdated,
     /// Funds moved from a balance to a stake.
     StakeReserved,
     /// Stake began to unbond.
@@ -197,6 +215,8 @@ pub struct TransactionRef {
     pub id: TransactionId,
     /// Index among the transactions that the block executed.
     pub index: u32,
+    /// Index of the action of an atomic transaction that caused the event or that failed.
+    pub action: Option<u8>,
     /// Correlation ID: the trace ID of the submission, or zeros if there was none.
     pub trace: TraceId,
 }
@@ -222,6 +242,7 @@ impl From<&AnyAction<'_>> for Request {
                 Self { recipient: Some(*recipient), amount: Some(*amount), memo: memo.to_vec(), ..base }
             }
             AnyAction::Ballot(_) => base,
+            AnyAction::Atomic { memo, .. } => Self { memo: memo.to_vec(), ..base },
             AnyAction::Operation(operation) => match **operation {
                 Operation::ReserveStake { amount } | Operation::ReleaseStake { amount } => {
                     Self { amount: Some(amount), ..base }
@@ -233,8 +254,10 @@ impl From<&AnyAction<'_>> for Request {
 }
 
 /// The payload of an event. Amounts are in base units. `charged` holds the nonce that a failed transaction consumed and
-/// the fee that it paid. Under protocol versions 1 and 2, a failed transaction does neither.
+/// the fee that it paid. Under protocol versions 1 and 2, a failed transaction does neither. The fee of an applied
+/// transaction includes the charge for new state entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[rustfmt::skip] // One long variant would spread every variant over several lines.
 #[allow(missing_docs)] // The fields are those of the transactions and blocks that the kinds name.
 pub enum EventData {
     TransactionSubmitted { sender: Address, nonce: u64, fee: u64, expiry_height: u64, request: Request },
@@ -244,6 +267,16 @@ pub enum EventData {
     TransactionApplied { sender: Address, nonce: u64, fee: u64, kind: &'static str },
     TransactionFailed { sender: Address, failure: Failure, charged: Option<(u64, u64)>, request: Request },
     Transferred { sender: Address, recipient: Address, amount: u64, memo: Vec<u8> },
+    AssetCreated { asset: AssetId, issuer: Address, definition: Box<AssetDefinition> },
+    AssetTransferred { asset: AssetId, sender: Address, recipient: Address, amount: u64, memo: Vec<u8> },
+    AssetMinted { asset: AssetId, minter: Address, recipient: Address, amount: u64, memo: Vec<u8> },
+    AssetBurned { asset: AssetId, minter: Address, amount: u64, memo: Vec<u8> },
+    AssetClawedBack {
+        asset: AssetId, controller: Address, holder: Address, recipient: Address, amount: u64, memo: Vec<u8>,
+    },
+    AssetUpdated { asset: AssetId, administrator: Address, roles: Roles<Option<Address>>, paused: Option<bool> },
+    HolderUpdated { asset: AssetId, controller: Address, holder: Address, allowed: Option<bool>, frozen: Option<bool> },
+    KeysUpdated { account: Address, keys: KeyList },
     StakeReserved { owner: Address, amount: u64 },
     StakeReleased { owner: Address, amount: u64, matures: Option<u64> },
     StakePaidOut { owner: Address, amount: u64 },
@@ -290,6 +323,14 @@ impl EventData {
             Self::TransactionApplied { .. } => EventKind::TransactionApplied,
             Self::TransactionFailed { .. } => EventKind::TransactionFailed,
             Self::Transferred { .. } => EventKind::Transferred,
+            Self::AssetCreated { .. } => EventKind::AssetCreated,
+            Self::AssetTransferred { .. } => EventKind::AssetTransferred,
+            Self::AssetMinted { .. } => EventKind::AssetMinted,
+            Self::AssetBurned { .. } => EventKind::AssetBurned,
+            Self::AssetClawedBack { .. } => EventKind::AssetClawedBack,
+            Self::AssetUpdated { .. } => EventKind::AssetUpdated,
+            Self::HolderUpdated { .. } => EventKind::HolderUpdated,
+            Self::KeysUpdated { .. } => EventKind::KeysUpdated,
             Self::StakeReserved { .. } => EventKind::StakeReserved,
             Self::StakeReleased { .. } => EventKind::StakeReleased,
             Self::StakePaidOut { .. } => EventKind::StakePaidOut,

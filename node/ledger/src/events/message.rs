@@ -2,7 +2,9 @@
 
 use bizra_proto::parameters::Parameters;
 use bizra_proto::v1;
+use bizra_transaction::{Address, AssetId};
 
+use super::actions::{definition_message, keys_message, roles_message};
 use super::event::{Event, EventData, Request};
 use crate::validator::{LeaderRecord, Member};
 
@@ -17,6 +19,7 @@ impl From<Event> for v1::Event {
             trace_id: trace.map(|trace| trace.to_vec()).unwrap_or_default(),
             transaction_id: of.map(|of| of.id.0.to_vec()).unwrap_or_default(),
             transaction_index: of.map(|of| of.index),
+            action: of.and_then(|of| of.action).map(u32::from),
             block_hash: event.block.0.to_vec(),
             time_milliseconds: Some(event.time_milliseconds),
             ..Self::default()
@@ -53,6 +56,32 @@ impl From<Event> for v1::Event {
             }
             EventData::Transferred { sender, recipient, amount, memo } => {
                 Self { account: sender.0.to_vec(), recipient: recipient.0.to_vec(), amount: Some(amount), memo, ..base }
+            }
+            EventData::AssetCreated { asset, issuer, definition } => {
+                Self { definition: Some(definition_message(&definition)), ..with_asset(base, asset, issuer) }
+            }
+            EventData::AssetTransferred { asset, sender: party, recipient, amount, memo }
+            | EventData::AssetMinted { asset, minter: party, recipient, amount, memo } => {
+                Self { recipient: recipient.0.to_vec(), amount: Some(amount), memo, ..with_asset(base, asset, party) }
+            }
+            EventData::AssetBurned { asset, minter, amount, memo } => {
+                Self { amount: Some(amount), memo, ..with_asset(base, asset, minter) }
+            }
+            EventData::AssetClawedBack { asset, controller, holder, recipient, amount, memo } => Self {
+                holder: holder.0.to_vec(),
+                recipient: recipient.0.to_vec(),
+                amount: Some(amount),
+                memo,
+                ..with_asset(base, asset, controller)
+            },
+            EventData::AssetUpdated { asset, administrator, roles, paused } => {
+                Self { roles: Some(roles_message(roles)), paused, ..with_asset(base, asset, administrator) }
+            }
+            EventData::HolderUpdated { asset, controller, holder, allowed, frozen } => {
+                Self { holder: holder.0.to_vec(), allowed, frozen, ..with_asset(base, asset, controller) }
+            }
+            EventData::KeysUpdated { account, keys } => {
+                Self { account: account.0.to_vec(), keys: Some(keys_message(&keys)), ..base }
             }
             EventData::StakeReleased { owner, amount, matures } => {
                 Self { account: owner.0.to_vec(), amount: Some(amount), matures_in_epoch: matures, ..base }
@@ -119,6 +148,11 @@ impl From<Event> for v1::Event {
             },
         }
     }
+}
+
+/// Adds an asset and the party that acted on it to an event.
+fn with_asset(event: v1::Event, asset: AssetId, party: Address) -> v1::Event {
+    v1::Event { asset: Some(asset.0), account: party.0.to_vec(), ..event }
 }
 
 /// Adds the fields of a transaction's request to an event.

@@ -13,12 +13,14 @@
 //!    they apply, then `ValidatorSetChosen`. In the last block of an epoch, `EpochEnded`.
 //! 5. `BlockFinalized`.
 
+mod actions;
 mod event;
 mod message;
 mod record;
 mod synthesis;
 mod whole;
 
+pub use actions::{definition_message, keys_message};
 pub use event::{
     Event, EventData, EventFilter, EventKind, Position, PositionError, ProposalInfo, Request, TransactionRef,
 };

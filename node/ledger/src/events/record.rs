@@ -24,6 +24,9 @@
 //! | 10 policy updated | policy (9) |
 //! | 11 power limit updated | owner (32), limit (8) |
 //! | 12 probation failed | owner (32) |
+//! | 13 action failed | index (1) |
+//! | 14 entries charged | amount (8) |
+//! | 15 asset created | number (4) |
 //!
 //! Adjacent runs have different verdicts, no run is empty, and effects are in the order in which they happened.
 
@@ -32,7 +35,7 @@ use bizra_proto::policy::Policy;
 use bizra_simplex::block::BATCHES_PER_BLOCK_MAX;
 use bizra_simplex::types::Digest;
 
-use bizra_transaction::Address;
+use bizra_transaction::{Address, AssetId};
 
 use crate::block::BlockOutcome;
 use crate::effect::{Effect, Moment};
@@ -269,6 +272,15 @@ fn write_effect(bytes: &mut Vec<u8>, effect: &Effect) {
             bytes.push(12);
             bytes.extend_from_slice(&owner.0);
         }
+        Effect::ActionFailed { action } => bytes.extend_from_slice(&[13, *action]),
+        Effect::EntriesCharged { amount } => {
+            bytes.push(14);
+            bytes.extend_from_slice(&amount.to_be_bytes());
+        }
+        Effect::AssetCreated { asset } => {
+            bytes.push(15);
+            bytes.extend_from_slice(&asset.0.to_be_bytes());
+        }
     }
 }
 
@@ -307,6 +319,9 @@ fn read_effect(fields: &mut Fields<'_>) -> Option<Effect> {
         10 => Effect::PolicyUpdated(Policy::decode(&fields.take()?)?),
         11 => Effect::PowerLimitUpdated { owner: Address(fields.take()?), power_max: fields.u64()? },
         12 => Effect::ProbationFailed { owner: Address(fields.take()?) },
+        13 => Effect::ActionFailed { action: fields.u8()? },
+        14 => Effect::EntriesCharged { amount: fields.u64()? },
+        15 => Effect::AssetCreated { asset: AssetId(fields.u32()?) },
         _ => return None,
     })
 }

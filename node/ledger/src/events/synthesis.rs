@@ -3,9 +3,12 @@
 
 use bizra_simplex::Block;
 use bizra_simplex::types::Digest;
-use bizra_transaction::{Address, AnyAction, AnyTransaction, Ballot, Operation, Transaction, TransactionId};
+use bizra_transaction::{
+    Address, AnyAction, AnyTransaction, Ballot, Operation, PartyAction, Transaction, TransactionId,
+};
 use bytes::Bytes;
 
+use super::actions::event_of;
 use super::event::{Event, EventData, Position, ProposalInfo, Request, TransactionRef};
 use super::record::{BlockRecord, Verdict};
 use crate::effect::{Effect, Moment};
@@ -69,15 +72,10 @@ impl Cursor {
         Some(effect)
     }
 
-    /// Returns the payout epoch of the stake released at this moment, if the record has it.
-    fn matures(&mut self, record: &BlockRecord, moment: Moment) -> Option<u64> {
-        match record.effects.get(self.effect) {
-            Some((of, Effect::StakeMatures { epoch })) if *of == moment => {
-                self.effect += 1;
-                Some(*epoch)
-            }
-            _ => None,
-        }
+    /// Consumes the next effect if it belongs to this transaction and `read` accepts it.
+    fn detail<T>(&mut self, record: &BlockRecord, of: TransactionRef, read: fn(&Effect) -> Option<T>) -> Option<T> {
+        let (_, effect) = record.effects.get(self.effect).filter(|(moment, _)| *moment == Moment::With(of.index))?;
+        read(effect).inspect(|_| self.effect += 1)
     }
 }
 
@@ -151,7 +149,7 @@ impl BlockEvents {
             if verdict != Verdict::Skipped {
                 let (id, index) = (TransactionId::of(entry.transaction), self.cursor.receipt);
                 self.cursor.receipt += 1;
-                each(self, verdict, TransactionRef { id, index, trace: entry.trace }, transaction)?;
+                each(self, verdict, TransactionRef { id, index, action: None, trace: entry.trace }, transaction)?;
             }
         }
         Ok(())
@@ -194,10 +192,17 @@ impl BlockEvents {
                 this.failed += 1;
                 let charged = this.record.charges_failures.then_some((terms.nonce, terms.fee));
                 let request = Request::from(&action);
+                let action = this.cursor.detail(&this.record, of, |effect| {
+                    if let Effect::ActionFailed { action } = effect { Some(*action) } else { None }
+                });
+                let of = TransactionRef { action, ..of };
                 this.push(events, Some(of), EventData::TransactionFailed { sender, failure, charged, request });
                 return Ok(());
             }
-            let (nonce, fee) = (terms.nonce, terms.fee);
+            let charge = this.cursor.detail(&this.record, of, |effect| {
+                if let Effect::EntriesCharged { amount } = effect { Some(*amount) } else { None }
+            });
+            let (nonce, fee) = (terms.nonce, terms.fee.saturating_add(charge.unwrap_or_default()));
             this.push(events, Some(of), EventData::TransactionApplied { sender, nonce, fee, kind: action.name() });
             match action {
                 AnyAction::Transfer { recipient, amount, memo } => {
@@ -205,6 +210,7 @@ impl BlockEvents {
                     this.push(events, Some(of), EventData::Transferred { sender, recipient, amount, memo });
                     Ok(())
                 }
+                AnyAction::Atomic { actions, memo } => this.atomic(events, of, actions, memo),
                 AnyAction::Operation(operation) => this.operation(events, of, sender, *operation),
                 AnyAction::Ballot(ballot) => {
                     let data = match ballot {
@@ -220,6 +226,22 @@ impl BlockEvents {
         })
     }
 
+    fn atomic(
+        &mut self,
+        events: &mut Vec<Event>,
+        of: TransactionRef,
+        actions: Vec<PartyAction>,
+        memo: &[u8],
+    ) -> Result<(), StorageError> {
+        let number = |effect: &Effect| if let Effect::AssetCreated { asset } = effect { Some(*asset) } else { None };
+        for (index, action) in (0..).zip(actions) {
+            let data = event_of(action, memo, || self.cursor.detail(&self.record, of, number));
+            let data = data.ok_or_else(|| self.corrupt_record("lacks the number of a new asset"))?;
+            self.push(events, Some(TransactionRef { action: Some(index), ..of }), data);
+        }
+        Ok(())
+    }
+
     fn operation(
         &mut self,
         events: &mut Vec<Event>,
@@ -233,7 +255,9 @@ impl BlockEvents {
             Operation::ReserveStake { amount } => implied = Some(EventData::StakeReserved { owner, amount }),
             Operation::ReleaseStake { amount: 0 } | Operation::ReportEquivocation(_) => {}
             Operation::ReleaseStake { amount } => {
-                let matures = self.cursor.matures(&self.record, moment);
+                let matures = self.cursor.detail(&self.record, of, |effect| {
+                    if let Effect::StakeMatures { epoch } = effect { Some(*epoch) } else { None }
+                });
                 implied = Some(EventData::StakeReleased { owner, amount, matures });
             }
             Operation::RegisterValidator { name: node_name } => {

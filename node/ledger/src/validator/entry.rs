@@ -12,14 +12,22 @@ use bizra_transaction::Address;
 pub enum Domain {
     /// An account, by address.
     Account = b'a',
-    /// The number of accounts, from protocol version 4.
+    /// A holding, by the hash of its asset and holder. It sorts before the domains that are scanned.
+    Holding = b'b',
+    /// The number of accounts, from protocol version 4. Holdings, assets and key lists count too (A5).
     AccountCount = b'c',
+    /// An issued asset, by number.
+    Asset = b'd',
     /// The set of an epoch, by number.
     ValidatorSet = b'e',
+    /// The number of issued assets.
+    AssetCount = b'f',
     /// The version that a consensus key last signaled, by key.
     Signal = b'g',
     /// Digests of the last blocks.
     RecentBlocks = b'h',
+    /// The keys of an account that has set any, by address.
+    Keys = b'k',
     /// Leader turns since the last cut-off, by owner.
     Turns = b'l',
     /// An owner's power limit, probation and price of power, by owner.
@@ -96,6 +104,11 @@ pub trait Entries {
     fn get(&self, key: &EntryKey) -> Result<Option<Vec<u8>>, StorageError>;
     /// Sets or removes an entry.
     fn set(&mut self, key: EntryKey, value: Option<Vec<u8>>) -> Result<(), StorageError>;
+
+    /// Announces entries that the block may read, so that a database can read them together. Their order is arbitrary.
+    fn prefetch(&mut self, _keys: &[EntryKey]) -> Result<(), StorageError> {
+        Ok(())
+    }
 }
 
 /// An in-memory implementation.

@@ -1,0 +1,48 @@
+//! The atomic actions that change accounts: payments of the coin, and key changes.
+
+use bizra_transaction::{Address, KeyList};
+
+use super::require;
+use super::stage::{RECORD_UNITS, Stage};
+use crate::account_keys::decode_keys;
+use crate::accounts::Account;
+use crate::execution::supply_exceeded;
+use crate::failure::Failure;
+use crate::validator::{Domain, Entries, EntryKey, OperationError};
+
+impl<E: Entries> Stage<'_, '_, E> {
+    pub(super) fn pay_coin(&mut self, party: Address, recipient: Address, amount: u64) -> Result<(), OperationError> {
+        let mut payer = self.account(party);
+        payer.balance = payer.balance.checked_sub(amount).ok_or(Failure::InsufficientBalance)?;
+        if amount == 0 || party == recipient {
+            return Ok(());
+        }
+        // An emptied account with a nonce or keys stays in the state, so each one takes a unit of the fee.
+        if payer.balance == 0 && payer != Account::default() {
+            self.spare_fee = self.spare_fee.checked_sub(1).ok_or(Failure::FeeRequired)?;
+        }
+        self.set_account(party, payer)?;
+        let mut paid = self.account(recipient);
+        paid.balance = paid.balance.checked_add(amount).ok_or_else(supply_exceeded)?;
+        self.set_account(recipient, paid)
+    }
+
+    pub(super) fn set_keys(
+        &mut self,
+        party: Address,
+        keys: &KeyList,
+        signers: &[Address],
+    ) -> Result<(), OperationError> {
+        let entry = EntryKey::of(Domain::Keys, party);
+        let current = decode_keys(party, self.record(&entry)?)?;
+        // A mistyped key could otherwise lock the account permanently.
+        let is_proven = |key: &Address| current.keys().contains(key) || signers.contains(key);
+        require(keys.keys().iter().all(is_proven), Failure::NewKeyUnsigned)?;
+        if !self.account(party).has_keys {
+            self.charge(RECORD_UNITS, Some(party))?;
+            self.set_account(party, Account { has_keys: true, ..self.account(party) })?;
+        }
+        self.set_record(entry, keys.encode());
+        Ok(())
+    }
+}

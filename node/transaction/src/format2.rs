@@ -1,0 +1,171 @@
+//! Transaction format 2: several actions, parties and signatures. `docs/wire-format.md` specifies it.
+//!
+//! It begins like format 1, with the number of signers in place of the kind. This module handles what follows the
+//! expiry height.
+
+use bizra_simplex::Protocol;
+use bizra_simplex::types::Digest;
+
+use super::action::AnyAction;
+use super::asset::AssetId;
+use super::codec::{SIGNATURE_BYTES, read_memo, take, write_memo};
+use super::identifier::Address;
+use super::instruction::{Instruction, PartyAction};
+use super::invalid::{InvalidTransaction, require};
+use super::keys::{KEY_BYTES, read_keys, write_keys};
+
+pub(crate) const VERSION: u8 = 2;
+pub(crate) const SIGNATURE_DOMAIN: &[u8] = b"bizra/v2/transaction\0";
+
+/// Maximum size of a transaction in format 2. Its hex form fits into a request of 4 KiB.
+pub const FORMAT_2_MAX_BYTES: usize = 2_000;
+
+/// The most actions in a transaction.
+pub const ACTIONS_MAX: usize = 16;
+
+/// The most parties in a transaction, including the sender.
+pub const PARTIES_MAX: usize = 4;
+
+/// The most signers of a transaction: enough to replace eight keys with eight others.
+pub const SIGNERS_MAX: usize = 16;
+
+/// The fields that only format 2 has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Envelope {
+    /// The hash of the chain's genesis file. No other chain accepts the transaction, even with the same chain ID.
+    pub genesis_hash: Digest,
+    /// The keys that sign, distinct and in ascending order. All of them must sign.
+    pub signers: Vec<Address>,
+}
+
+impl Envelope {
+    /// Accepts the signers in any order, and removes duplicates.
+    pub fn new(genesis_hash: Digest, signers: impl IntoIterator<Item = Address>) -> Self {
+        let signers: std::collections::BTreeSet<_> = signers.into_iter().collect();
+        Self { genesis_hash, signers: signers.into_iter().collect() }
+    }
+}
+
+/// Returns the bytes before the signatures, or `None` if `encoded` is not in format 2.
+pub(crate) fn without_signatures(encoded: &[u8]) -> Option<&[u8]> {
+    let [VERSION, signers, ..] = *encoded else { return None };
+    encoded.get(..encoded.len().checked_sub(usize::from(signers) * SIGNATURE_BYTES)?)
+}
+
+/// The number of plain transfers that an encoded transaction counts as in a node's limits. In format 2, each signature
+/// counts as one, and so does each 256 bytes of the rest, which is five or six payments. The bytes need not be valid.
+pub fn weight(encoded: &[u8]) -> usize {
+    let [VERSION, signers, ..] = *encoded else { return 1 };
+    let signers = usize::from(signers).clamp(1, SIGNERS_MAX);
+    signers + encoded.len().min(FORMAT_2_MAX_BYTES).saturating_sub(signers * (KEY_BYTES + SIGNATURE_BYTES)) / 256
+}
+
+/// The sender, and then the other parties in the order of their first action.
+fn parties_of(sender: Address, actions: &[PartyAction]) -> Vec<Address> {
+    let mut parties = vec![sender];
+    for action in actions {
+        if !parties.contains(&action.party) {
+            parties.push(action.party);
+        }
+    }
+    parties
+}
+
+fn check_counts(signers: usize, parties: usize, actions: usize) -> Result<(), InvalidTransaction> {
+    require((1..=SIGNERS_MAX).contains(&signers), "a transaction must have 1 to 16 signers")?;
+    require(parties <= PARTIES_MAX, "a transaction can have at most 3 parties besides its sender")?;
+    require((1..=ACTIONS_MAX).contains(&actions), "a transaction must have 1 to 16 actions")
+}
+
+/// Writes everything between the expiry height and the signatures. A transfer becomes one payment of the coin.
+pub(crate) fn write(
+    sender: Address,
+    envelope: &Envelope,
+    action: &AnyAction<'_>,
+    buffer: &mut Vec<u8>,
+) -> Result<(), InvalidTransaction> {
+    buffer.extend_from_slice(&envelope.genesis_hash.0);
+    let signers = envelope.signers.len();
+    match *action {
+        AnyAction::Transfer { recipient, amount, .. } => {
+            let payment = Instruction::Pay { asset: AssetId::COIN, recipient, amount }.by(sender);
+            write_actions(sender, signers, &[payment], buffer)?;
+        }
+        AnyAction::Atomic { ref actions, .. } => write_actions(sender, signers, actions, buffer)?,
+        AnyAction::Operation(_) | AnyAction::Ballot(_) => {
+            check_counts(signers, 1, 1)?;
+            buffer.extend_from_slice(&[0, 1, action.kind()?, 0]);
+            action.write(buffer)?;
+        }
+    }
+    write_memo(action.memo(), buffer)?;
+    write_keys(&envelope.signers, buffer);
+    Ok(())
+}
+
+fn write_actions(
+    sender: Address,
+    signers: usize,
+    actions: &[PartyAction],
+    buffer: &mut Vec<u8>,
+) -> Result<(), InvalidTransaction> {
+    let parties = parties_of(sender, actions);
+    check_counts(signers, parties.len(), actions.len())?;
+    buffer.push(parties.len() as u8 - 1);
+    buffer.extend(parties[1..].iter().flat_map(|party| party.0));
+    buffer.push(actions.len() as u8);
+    for PartyAction { party, instruction } in actions {
+        let index = parties.iter().take_while(|other| *other != party).count();
+        buffer.extend_from_slice(&[instruction.kind(), index as u8]);
+        instruction.write(buffer);
+    }
+    Ok(())
+}
+
+/// Reads what [`write`] writes.
+pub(crate) fn read<'a>(
+    sender: Address,
+    signers: u8,
+    rest: &mut &'a [u8],
+) -> Result<(AnyAction<'a>, Envelope), InvalidTransaction> {
+    let genesis_hash = Digest(take(rest)?);
+    let [others] = take(rest)?;
+    let mut parties = vec![sender];
+    for _ in 0..others {
+        parties.push(Address(take(rest)?));
+    }
+    let [count] = take(rest)?;
+    check_counts(signers.into(), parties.len(), count.into())?;
+    let action = if let (0, 1, [kind @ 2..=12, 0, body @ ..]) = (others, count, *rest) {
+        *rest = body;
+        let action = AnyAction::read(*kind, Protocol::V5, rest);
+        let action = action.map_err(|error| InvalidTransaction::from(error).in_action(0))?;
+        require(read_memo(rest)?.is_empty(), "a validator owner's operation or vote cannot have a memo")?;
+        action
+    } else {
+        let mut actions = Vec::with_capacity(count.into());
+        for index in 0..count {
+            actions.push(read_action(&parties, rest).map_err(|error| error.in_action(index))?);
+        }
+        require(
+            others == 0 || parties == parties_of(sender, &actions),
+            "the other parties must be distinct, exclude the sender, and be listed in the order of their first action",
+        )?;
+        AnyAction::Atomic { actions, memo: read_memo(rest)? }
+    };
+    Ok((action, Envelope { genesis_hash, signers: read_keys(signers, rest)? }))
+}
+
+fn read_action(parties: &[Address], rest: &mut &[u8]) -> Result<PartyAction, InvalidTransaction> {
+    let [kind, party] = take(rest)?;
+    require(
+        !(2..=12).contains(&kind),
+        "a validator owner's operation or vote must be the only action, and the sender's",
+    )?;
+    let party = parties.get(usize::from(party)).ok_or(InvalidTransaction::breaks("its party is not listed"))?;
+    Ok(Instruction::read(kind, rest)?.by(*party))
+}
+
+#[cfg(test)]
+#[path = "format2_tests.rs"]
+mod tests;
