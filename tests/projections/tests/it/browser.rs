@@ -80,7 +80,7 @@ async fn pages_work_with_and_without_scripts_and_escape_untrusted_text() {
         let (_, events) = http::get(port, "/v1/events?from=1:0&types=TransactionFailed&follow=false")?;
         events.contains(most).then_some(events)
     });
-    let height = events.split("id: ").nth(1).unwrap().split(':').next().unwrap();
+    let height = events.rsplit("id: ").next().unwrap().split(':').next().unwrap();
     let (page, _) = browse(&format!("{explorer}/blocks/{height}"), true);
     assert!(page.contains(most), "{page}");
 }
