@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use bizra_proto::ceremony::{KeyReport, verify_possession};
 use bizra_simplex::types::Signature;
-use bizra_transaction::NodeAuthorization;
+use bizra_transaction::{Address, KEYS_MAX, NodeAuthorization};
 use clap::{ArgGroup, Args};
 use jiff::Timestamp;
 use serde_json::json;
@@ -18,7 +18,7 @@ use crate::configuration::LoadedGenesis;
 
 /// Arguments of `validator authorize-node`.
 #[derive(Args, Clone, Debug)]
-#[command(group(ArgGroup::new("signer").required(true).args(["key", "prepare", "signature"])))]
+#[command(group(ArgGroup::new("method").required(true).args(["key", "prepare", "signature"])))]
 pub struct AuthorizeArgs {
     /// The node's key report, as printed by `init-key`.
     #[arg(value_name = "REPORT.json")]
@@ -38,9 +38,15 @@ pub struct AuthorizeArgs {
     /// File with the Ed25519 signature of the prepared bytes: 64 bytes, or the same in hex or Base64.
     #[arg(long, value_name = "FILE", requires_all = ["until", "owner"])]
     pub signature: Option<PathBuf>,
-    /// Address of the owner who made that signature.
-    #[arg(long, value_name = "ADDRESS", requires = "signature")]
+    /// Address of the owner's account. Defaults to the address of `--key`.
+    #[arg(long, value_name = "ADDRESS")]
     pub owner: Option<String>,
+    /// Address of the external signer's key, if it differs from the owner's address. Also pass it with `--prepare`.
+    #[arg(long, value_name = "ADDRESS", requires = "owner", conflicts_with = "key")]
+    pub signer: Option<String>,
+    /// Add the signature to this authorization, which other keys of the owner have signed.
+    #[arg(long, value_name = "AUTHORIZATION", requires_all = ["until", "owner"], conflicts_with = "prepare")]
+    pub add_to: Option<String>,
     /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
@@ -62,20 +68,33 @@ impl AuthorizeArgs {
         if expiry_seconds <= now {
             return Err(CliError::Failed("--until is in the past; give a later time".to_owned()));
         }
+        let secret = self.key.as_deref().map(owner_key::read).transpose()?;
+        let parse = |text: Option<&str>| text.map(address::parse).transpose();
+        // Only `--prepare` works without an owner: the bytes that an address signs for itself do not include it.
+        let owner =
+            parse(self.owner.as_deref())?.or(secret.as_ref().map(owner_key::address)).unwrap_or(Address([0; 32]));
+        let signer = parse(self.signer.as_deref())?.unwrap_or(owner);
+        let mut authorization = NodeAuthorization::unsigned(owner, expiry_seconds);
         if let Some(file) = &self.prepare {
-            return files::create(file, &NodeAuthorization::message(chain, &key, expiry_seconds));
+            return files::create(file, &authorization.message(signer, chain, &key));
         }
-        let authorization = match self.signature.zip(self.owner) {
-            Some((file, owner)) => {
-                let (owner, signature) = (address::parse(&owner)?, Signature(read_signature(&file)?));
-                NodeAuthorization { owner, expiry_seconds, signature }
-            }
-            None => {
-                NodeAuthorization::sign(&owner_key::read(&self.key.unwrap_or_default())?, chain, &key, expiry_seconds)
-            }
-        };
+        if let Some(text) = &self.add_to {
+            let earlier = NodeAuthorization::parse(text).filter(|earlier| earlier.signatures.len() < KEYS_MAX);
+            let wrong = || {
+                CliError::Failed(format!(
+                    "--add-to must be the output of this command, with fewer than {KEYS_MAX} signatures"
+                ))
+            };
+            authorization.signatures = earlier.ok_or_else(wrong)?.signatures;
+        }
+        if let Some(file) = &self.signature {
+            authorization.signatures.insert(signer, Signature(read_signature(file)?));
+        }
+        if let Some(secret) = &secret {
+            authorization = authorization.signed_by(secret, chain, &key);
+        }
         if !authorization.covers(chain, &key) {
-            let remedy = "use the same report, --genesis and --until as with --prepare";
+            let remedy = "use the same report, --genesis, --until and --owner in every step, and the same --signer as with --prepare";
             return Err(CliError::Failed(format!("the signature is not this owner's for these bytes; {remedy}")));
         }
         let document = json!({ "authorization": authorization.to_string(), "expirySeconds": expiry_seconds });

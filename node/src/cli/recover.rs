@@ -226,14 +226,10 @@ impl ShowArgs {
         let genesis = LoadedGenesis::load(&self.genesis).map_err(CliError::stopped)?;
         let checked = read_checked(&self.document, &genesis)?;
         let mut shown = shown(&checked);
-        if let Some(report) = &self.report {
-            let report = read_report(report)?;
-            let power = |counts: &dyn Fn(&str) -> bool| {
-                let counted = report.validators.iter().filter(|validator| counts(&validator.owner));
-                counted.fold(0_u64, |sum, validator| sum.saturating_add(validator.power))
-            };
-            let signed = power(&|owner| shown.signers.iter().any(|signer| signer == owner));
-            shown.signed_power = Some((signed, power(&|_| true)));
+        if let Some(path) = &self.report {
+            let damaged =
+                || CliError::Failed(format!("{} has an invalid owner; create the report again", path.display()));
+            shown.weigh(&checked, &read_report(path)?).ok_or_else(damaged)?;
         }
         self.output.print(&shown, text)
     }
@@ -258,7 +254,7 @@ impl JoinArgs {
         files::create(&self.out, &joined.document.to_file())?;
         let (signatures, hash) = (joined.document.signatures.len(), joined.hash);
         let document = json!({ "hash": hash.to_string(), "signatures": signatures, "file": self.out });
-        self.output.print(&document, |_| format!("{signatures} owners have signed document {hash}"))
+        self.output.print(&document, |_| format!("{signatures} keys have signed document {hash}"))
     }
 }
 

@@ -9,6 +9,8 @@ use super::{ConfigurationError, PeeringConfiguration, is_host_and_port};
 /// Maximum number of addresses that a node advertises.
 pub const ADDRESSES_MAX: usize = 4;
 const SEEDS_MAX: usize = 16;
+/// What the addresses and the authorization may occupy of the 2 KiB with which a node introduces itself.
+const ADVERTISED_MAX_BYTES: usize = 1_700;
 
 /// True for a `host:port` value that fits into an address record and is safe to print.
 pub fn is_address(text: &str) -> bool {
@@ -51,6 +53,13 @@ pub(super) fn check(peering: &PeeringConfiguration) -> Result<(), ConfigurationE
     }
     if peering.authorization.as_deref().is_some_and(|text| NodeAuthorization::parse(text).is_none()) {
         return field("authorization", "is not the output of `bizra-node validator authorize-node`".to_owned());
+    }
+    let authorization_bytes = peering.authorization.as_deref().map_or(0, |text| text.trim().len() / 2);
+    if peering.addresses.concat().len() + authorization_bytes > ADVERTISED_MAX_BYTES {
+        return field(
+            "addresses",
+            "is too long for an authorization with so many signatures; remove one address".to_owned(),
+        );
     }
     Ok(())
 }

@@ -1,14 +1,14 @@
 //! The address book: the newest record of every admitted key. Performs no I/O and reads no clock.
 //!
-//! A key is admitted if it is listed, or if its record has a valid authorization from a known owner. The book therefore
-//! holds at most the listed keys and two keys for each owner.
+//! A key is admitted if it is listed, or if its record has a valid authorization by the current keys of a known owner.
+//! The book therefore holds at most the listed keys and two keys for each owner.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bizra_proto::PEERS_MAX;
 use bizra_simplex::types::Digest;
-use bizra_transaction::{Address, NodeAuthorization};
+use bizra_transaction::{Address, KeyList, NodeAuthorization};
 use bytes::Bytes;
 
 use super::Key;
@@ -26,17 +26,28 @@ const HOUR_SECONDS: u64 = 3_600;
 pub(super) struct Admission {
     /// Keys that need no authorization.
     pub(super) keys: BTreeSet<Key>,
-    /// Owners whose authorizations count.
-    pub(super) owners: BTreeSet<Address>,
+    /// Owners whose authorizations count, and their keys.
+    pub(super) owners: BTreeMap<Address, KeyList>,
+    /// True before protocol version 5. A peer of an earlier release fails any heartbeat that has a long authorization,
+    /// so such a record must not be passed on.
+    pub(super) is_short_only: bool,
 }
 
 impl Admission {
     /// The authorization by which an unlisted key is admitted, or `None` for a listed key.
-    fn check(&self, record: &AddressRecord, now_seconds: u64) -> Result<Option<NodeAuthorization>, Rejection> {
+    fn check<'a>(
+        &self,
+        record: &'a AddressRecord,
+        now_seconds: u64,
+    ) -> Result<Option<&'a NodeAuthorization>, Rejection> {
+        let authorization = record.advertisement.authorization.as_ref();
+        if self.is_short_only && authorization.is_some_and(|authorization| !authorization.is_short()) {
+            return Err(Rejection::NotAuthorized);
+        }
         if self.keys.contains(&record.key) {
             return Ok(None);
         }
-        match record.advertisement.authorization.filter(|authorization| self.owners.contains(&authorization.owner)) {
+        match authorization.filter(|by| self.owners.get(&by.owner).is_some_and(|keys| keys.accepts(&by.signers()))) {
             None => Err(Rejection::NotAuthorized),
             Some(authorization) if authorization.expiry_seconds <= now_seconds => Err(Rejection::Expired),
             valid => Ok(valid),
@@ -94,7 +105,7 @@ impl AddressBook {
         }
         let is_new = known.is_none();
         let addition = self.admission.check(&record, now_seconds)?.filter(|_| is_new);
-        if let Some(authorization) = &addition {
+        if let Some(authorization) = addition {
             self.check_limits(authorization, now_seconds)?;
         }
         if !record.is_authentic(self.genesis_hash) {

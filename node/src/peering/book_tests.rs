@@ -13,6 +13,10 @@ fn owner(seed: u8) -> SigningKey {
     SigningKey::from([seed; 32])
 }
 
+fn address(seed: u8) -> Address {
+    Address(VerificationKeyBytes::from(&owner(seed)).into())
+}
+
 fn record(key: &ConsensusKey, sequence: u64, authorization: Option<NodeAuthorization>) -> AddressRecord {
     let addresses = vec![format!("host-{sequence}:7101"), "[2001:db8::1]:7101".to_owned()];
     AddressRecord::sign(key, CHAIN, sequence, Advertisement { name: "node".to_owned(), addresses, authorization })
@@ -27,8 +31,8 @@ fn authorized(by: u8, expiry: u64) -> AddressRecord {
 /// A book that knows owner 1 and these keys.
 fn book(keys: &[Key]) -> AddressBook {
     let mut book = AddressBook::new(CHAIN);
-    let owners = [Address(VerificationKeyBytes::from(&owner(1)).into())].into();
-    book.set_admission(Admission { keys: keys.iter().copied().collect(), owners }, NOW);
+    let owners = [(address(1), KeyList::initial(address(1)))].into();
+    book.set_admission(Admission { keys: keys.iter().copied().collect(), owners, is_short_only: false }, NOW);
     book
 }
 
@@ -92,4 +96,34 @@ fn an_expelled_key_is_dropped() {
     book.insert(record(&key, 1, None), NOW).unwrap();
     book.set_admission(Admission::default(), NOW);
     assert_eq!(book.insert(record(&key, 1, None), NOW), Err(Rejection::NotAuthorized));
+}
+
+/// The record of a new key that these keys have authorized for owner 1.
+fn cosigned(signers: &[u8]) -> AddressRecord {
+    let (key, unsigned) = (ConsensusKey::generate().unwrap(), NodeAuthorization::unsigned(address(1), NOW + 1));
+    let signed = signers.iter().fold(unsigned, |signed, by| signed.signed_by(&owner(*by), CHAIN, &key.public_key()));
+    AddressRecord::decode(&record(&key, 1, Some(signed)).bytes).unwrap()
+}
+
+#[test]
+fn only_enough_of_an_owners_current_keys_authorize_a_node() {
+    let mut book = book(&[]);
+    book.insert(cosigned(&[1]), NOW).unwrap();
+    assert_eq!(book.insert(cosigned(&[2, 4]), NOW), Err(Rejection::NotAuthorized));
+    let owners = [(address(1), KeyList::new(2, [2, 3, 4].map(address).into()).unwrap())].into();
+    book.set_admission(Admission { owners, ..Admission::default() }, NOW);
+    assert_eq!(book.records().count(), 0, "the revoked key's node is dropped");
+    for signers in [&[1][..], &[2], &[1, 2], &[2, 5]] {
+        assert_eq!(book.insert(cosigned(signers), NOW), Err(Rejection::NotAuthorized), "{signers:?}");
+    }
+    assert_eq!(book.insert(cosigned(&[2, 4]), NOW), Ok(()));
+}
+
+#[test]
+fn a_record_that_earlier_releases_cannot_read_is_not_passed_on_before_version_5() {
+    let long = cosigned(&[1, 2]);
+    let mut book = book(&[long.key]);
+    book.set_admission(Admission { is_short_only: true, ..book.admission.clone() }, NOW);
+    assert_eq!(book.insert(long, NOW), Err(Rejection::NotAuthorized));
+    assert_eq!(book.insert(cosigned(&[1]), NOW), Ok(()));
 }

@@ -1,10 +1,13 @@
 //! What the ledger says about the members of the chain.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use bizra_ledger::{Member, ValidatorSetRecord};
-use bizra_transaction::Address;
+use bizra_simplex::{Protocol, Version};
+use bizra_transaction::{Address, KeyList};
 
 use super::Key;
-use crate::state::LedgerReader;
+use crate::state::{AtHeight, LedgerReader};
 use crate::storage::StorageError;
 
 #[derive(Clone, Debug, Default)]
@@ -13,18 +16,28 @@ pub(super) struct Membership {
     previous: Option<ValidatorSetRecord>,
     /// The set of the current epoch, and that of the next one once it is known.
     pub(super) voting: Vec<ValidatorSetRecord>,
-    approved: Vec<Address>,
+    /// The owners that may authorize nodes, and their current keys.
+    pub(super) owners: BTreeMap<Address, KeyList>,
 }
 
 impl Membership {
-    /// Reads the sets around `epoch`, which is that of consensus, or 0 before consensus has started.
-    pub(super) fn read(ledger: &LedgerReader, epoch: u64) -> Result<Self, StorageError> {
+    /// Reads the sets around `epoch`, which is that of consensus, or 0 before consensus has started. `configured` holds
+    /// the addresses of further owners.
+    pub(super) fn read(ledger: &LedgerReader, epoch: u64, configured: &[String]) -> Result<Self, StorageError> {
         let latest = ledger.validator_set(None)?.map_or(0, |set| set.epoch);
         let current = epoch.clamp(latest.saturating_sub(1), latest);
         let set = |epoch| ledger.validator_set(Some(epoch));
         let previous = current.checked_sub(1).map(set).transpose()?.flatten();
         let voting = (current..=latest).filter_map(|epoch| set(epoch).transpose()).collect::<Result<_, _>>()?;
-        Ok(Self { previous, voting, approved: ledger.approved_owners()? })
+        let mut membership = Self { previous, voting, owners: BTreeMap::new() };
+        let mut owners: BTreeSet<Address> = configured.iter().filter_map(|owner| owner.parse().ok()).collect();
+        owners.extend(membership.members().map(|member| member.owner).chain(ledger.approved_owners()?));
+        for owner in owners {
+            if let AtHeight::Found(keys, _) = ledger.keys(&owner, None)? {
+                membership.owners.insert(owner, keys);
+            }
+        }
+        Ok(membership)
     }
 
     /// The members of the previous, current and next sets, with repetitions.
@@ -32,9 +45,10 @@ impl Membership {
         self.voting.iter().chain(&self.previous).flat_map(|set| &set.members)
     }
 
-    /// The owners that may authorize nodes.
-    pub(super) fn owners(&self) -> impl Iterator<Item = Address> {
-        self.members().map(|member| member.owner).chain(self.approved.iter().copied())
+    /// True if accounts can set their keys in the current or the next epoch.
+    pub(super) fn has_account_keys(&self) -> bool {
+        let protocol = self.voting.last().and_then(|set| Protocol::known(Version(set.version)));
+        protocol.is_none_or(|protocol| protocol.rules().has_format_2)
     }
 
     /// A key's power in the current epoch.

@@ -93,7 +93,7 @@ impl Peering {
         let saved = file::read(&file);
         let remembered = saved.iter().map(|record| record.key).chain(restart_keys).collect();
         let mut state = State::new(key, genesis_hash, node_name, remembered);
-        (state.settings, state.membership) = (settings, Membership::read(&ledger, 0)?);
+        (state.membership, state.settings) = (Membership::read(&ledger, 0, &settings.members)?, settings);
         state.refresh();
         for record in saved {
             // A damaged record is replaced by gossip.

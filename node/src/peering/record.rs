@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! signed:  "bizra/v1/address-record\0" | genesis hash 32 | body
-//! body:    key 32 | sequence 8 | name | count 1 | addresses | node authorization 104, or nothing
+//! body:    key 32 | sequence 8 | name | count 1 | addresses | node authorization, or nothing
 //! encoded: body | signature 64
 //! ```
 //!
@@ -87,7 +87,7 @@ impl AddressRecord {
         })
     }
 
-    /// True if the node signed the record, and the owner signed its authorization, for this chain.
+    /// True if the node signed the record, and the signatures of its authorization are valid, for this chain.
     pub fn is_authentic(&self, genesis_hash: Digest) -> bool {
         let is_signed = |(body, signature): (&[u8], &[u8; SIGNATURE_BYTES])| {
             verify(self.key, Signature(*signature), &message(genesis_hash, body))
@@ -96,6 +96,7 @@ impl AddressRecord {
             && self
                 .advertisement
                 .authorization
+                .as_ref()
                 .is_none_or(|authorization| authorization.covers(genesis_hash, &self.key))
     }
 }

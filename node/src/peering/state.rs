@@ -89,9 +89,8 @@ impl State {
         } else {
             keys.extend(self.seeds.values().filter_map(|seed| seed.key).chain(self.remembered.iter().copied()));
         }
-        let members = self.settings.members.iter().filter_map(|member| member.parse().ok());
-        let owners = self.membership.owners().chain(members).collect();
-        self.book.set_admission(Admission { keys, owners }, now_seconds());
+        let (owners, is_short_only) = (self.membership.owners.clone(), self.is_short_only());
+        self.book.set_admission(Admission { keys, owners, is_short_only }, now_seconds());
 
         let advertisement = self.advertisement();
         let own = self.book.get(&self.own_key);
@@ -100,14 +99,33 @@ impl State {
         }
     }
 
+    /// A node that is catching up does not know the chain's protocol version.
+    fn is_short_only(&self) -> bool {
+        self.is_in_sync && !self.membership.has_account_keys()
+    }
+
+    /// True if the owner's current keys are known, and too few of them have signed.
+    fn is_revoked(&self, authorization: &NodeAuthorization) -> bool {
+        let keys = self.membership.owners.get(&authorization.owner);
+        self.is_in_sync && keys.is_some_and(|keys| !keys.accepts(&authorization.signers()))
+    }
+
     /// What this node should advertise. An authorization for another key would invalidate the whole record, so it is
     /// omitted. An expired one stays, so that peers report the expiry as their reason.
     fn advertisement(&mut self) -> Advertisement {
         let configured = self.settings.authorization.as_deref().and_then(NodeAuthorization::parse);
-        let authorization = configured.filter(|authorization| self.is_own(*authorization));
-        let error = match authorization {
-            None => configured.map(|_| "`peering.authorization` is for another key or chain"),
-            Some(valid) => (valid.expiry_seconds <= now_seconds()).then_some("`peering.authorization` has expired"),
+        let (error, authorization) = match configured {
+            None => (None, None),
+            Some(other) if !self.is_own(&other) => (Some("`peering.authorization` is for another key or chain"), None),
+            Some(long) if self.is_short_only() && !long.is_short() => {
+                (Some("`peering.authorization` uses account keys, which need protocol version 5"), None)
+            }
+            Some(own) if self.is_revoked(&own) => {
+                (Some("`peering.authorization` is not signed by enough of the owner's current keys"), Some(own))
+            }
+            Some(own) => {
+                ((own.expiry_seconds <= now_seconds()).then_some("`peering.authorization` has expired"), Some(own))
+            }
         };
         if let Some(error) = error.filter(|_| error != self.authorization_error) {
             tracing::warn!("{error}; get a new one with `bizra-node validator authorize-node`");
@@ -117,9 +135,9 @@ impl State {
     }
 
     /// True if an authorization is for this key and chain. Verifies the signature only when the authorization changes.
-    fn is_own(&mut self, authorization: NodeAuthorization) -> bool {
-        self.verified.take_if(|(verified, _)| *verified != authorization);
-        let verify = || (authorization, authorization.covers(self.genesis_hash, &self.own_key));
+    fn is_own(&mut self, authorization: &NodeAuthorization) -> bool {
+        self.verified.take_if(|(verified, _)| verified != authorization);
+        let verify = || (authorization.clone(), authorization.covers(self.genesis_hash, &self.own_key));
         self.verified.get_or_insert_with(verify).1
     }
 

@@ -22,7 +22,7 @@ pub(super) fn describe(state: &State, own: &NodeStatus, now: Instant) -> Peering
     let seed_failures = || state.seeds.iter().filter_map(|(address, seed)| Some((address, seed.failure.as_ref()?)));
     let mut failures =
         seed_failures().map(|(_, failure)| failure).chain(state.contacts.values().filter_map(Contact::failure));
-    let authorization = state.book.get(&state.own_key).and_then(|record| record.advertisement.authorization);
+    let authorization = state.book.get(&state.own_key).and_then(|record| record.advertisement.authorization.as_ref());
     PeeringStatus {
         addresses: state.settings.addresses.clone(),
         seed_errors: seed_failures().map(|(address, failure)| (address.clone(), failure.message.clone())).collect(),
@@ -48,7 +48,7 @@ fn node(state: &State, key: &Key, now: Instant) -> PeeringNode {
         _ if advertisement.is_none() => "no peer has sent its address",
         _ => "it has not responded to a heartbeat",
     };
-    let owner = member.map(|member| member.owner).or_else(|| Some(advertisement?.authorization?.owner));
+    let owner = member.map(|member| member.owner).or_else(|| Some(advertisement?.authorization.as_ref()?.owner));
     let name = member.map(|member| &member.name).or(advertisement.map(|advertisement| &advertisement.name));
     PeeringNode {
         node_name: name.cloned().unwrap_or_default(),

@@ -72,10 +72,11 @@ impl Worker {
     async fn refresh(&self) -> Result<(), String> {
         let (status, ledger) = (self.peering.0.status.current(), self.ledger.clone());
         let (epoch, is_in_sync) = (status.epoch, status.sync_state() == SyncState::InSync);
-        let membership = spawn_blocking(move || Membership::read(&ledger, epoch)).await;
+        let settings = self.configuration.borrow().peering.clone().unwrap_or_default();
+        let members = settings.members.clone();
+        let membership = spawn_blocking(move || Membership::read(&ledger, epoch, &members)).await;
         let membership = membership.map_err(|error| error.to_string())?;
         let membership = membership.map_err(|error| format!("cannot read the validator sets: {error}"))?;
-        let settings = self.configuration.borrow().peering.clone().unwrap_or_default();
         self.peering.with(|state| {
             (state.membership, state.settings, state.is_in_sync) = (membership, settings, is_in_sync);
             state.refresh();

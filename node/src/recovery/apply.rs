@@ -14,6 +14,7 @@ use super::document::{CheckedRestart, RestartDocument};
 use super::survey::{Volume, highest_finalize};
 use crate::configuration::Configuration;
 use crate::consensus::{ConsensusError, NodeKeys, binding, open_record};
+use crate::state::RestartError;
 
 /// The result of applying a document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,7 +98,15 @@ fn confirm(volume: &Volume, restart: &CheckedRestart) -> Result<Applied, Recover
     let Some(survey) = volume.survey(Some(last.digest()))? else { return Ok(Applied::Unconfirmed) };
     // A node that is behind may still know the validator set.
     let Some(set) = survey.ledger.validators_of_epoch(last.epoch.0) else { return Ok(Applied::Unconfirmed) };
-    restart.ledger.weigh(&set)?;
+    // Its key lists may be outdated. It still refuses what they do not approve, because a pin is permanent.
+    restart.ledger.weigh(&set, |owner| survey.ledger.owner_keys(owner)).map_err(|error| match error {
+        RestartError::Owners { .. } if survey.best != *last => RecoveryError::Contradicts(format!(
+            "{error}. This node knows the owners' keys only up to height {}; if they changed later, run \
+             `reset-database` on it and apply the document again",
+            survey.best.height
+        )),
+        error => error.into(),
+    })?;
     check_certificate(volume, restart, &set)?;
     if survey.best != *last {
         return Ok(Applied::Unconfirmed);

@@ -3,6 +3,9 @@
 //! Its hash is the SHA-256 of a domain and the canonical bytes of every field except the signatures. These include the
 //! hash of the previous document, or the genesis hash for the first. Owners sign this hash. From then on, it replaces
 //! the genesis hash in every vote and connection, so nodes that follow different documents never interact.
+//!
+//! A signature names only its key. The document makes no claim about whose key that is: the ledger decides, from the
+//! key lists in the state that the document commits to.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +15,7 @@ use bizra_ledger::{LeaderRecord, Member};
 use bizra_proto::ceremony::{CeremonyError, Genesis, GenesisValidator, decode_hex, is_node_name};
 use bizra_simplex::types::{Digest, Epoch};
 use bizra_simplex::{Block, Certificate, VoteKind};
-use bizra_transaction::Address;
+use bizra_transaction::{Address, KEYS_MAX};
 use ed25519_zebra::{Signature, SigningKey, VerificationKey, VerificationKeyBytes};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -29,8 +32,8 @@ const VERSION: u32 = 1;
 /// numbers.
 const EPOCHS_AHEAD_MAX: u64 = 1 << 20;
 
-/// Maximum signatures on one document: the number of validators in an epoch.
-const SIGNATURES_MAX: usize = bizra_simplex::VALIDATORS_MAX;
+/// Maximum signatures on one document: every key of every owner in an epoch.
+const SIGNATURES_MAX: usize = bizra_simplex::VALIDATORS_MAX * KEYS_MAX;
 
 /// The document, as JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,11 +74,11 @@ pub struct RestartDocument {
     pub signatures: Vec<OwnerSignature>,
 }
 
-/// One owner's signature over the document's hash.
+/// The signature of one of an owner's keys over the document's hash.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct OwnerSignature {
-    /// Account of the owner, lower-case hex.
+    /// The key, lower-case hex. It is the owner's address unless the account has set other keys.
     pub owner: String,
     /// Ed25519, lower-case hex.
     pub signature: String,
@@ -327,7 +330,7 @@ impl RestartDocument {
 }
 
 impl CheckedRestart {
-    /// Adds an owner's signature, replacing any earlier one from that owner.
+    /// Adds a signature, replacing any earlier one by that key.
     #[must_use]
     pub fn sign(self, key: &SigningKey) -> Self {
         let signature = key.sign(&self.message()).to_bytes();

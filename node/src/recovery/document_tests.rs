@@ -1,6 +1,7 @@
 #![allow(clippy::unwrap_used)]
 
 use bizra_ledger::ValidatorSetRecord;
+use bizra_transaction::KeyList;
 
 use super::super::fixture::{block, document, genesis, key, public, validator};
 use super::*;
@@ -39,14 +40,31 @@ fn a_restart_needs_owners_of_more_than_two_thirds_of_the_power() {
     // Unknown keys and the validators' consensus keys carry no power.
     for seed in [1, 2, 3, 4, 200, 101, 102] {
         restart = restart.sign(&key(seed));
-        assert!(restart.ledger.weigh(&last_set()).is_err());
+        assert!(restart.ledger.weigh(&last_set(), |owner| Ok(KeyList::initial(owner))).is_err());
     }
     restart = restart.sign(&key(101));
-    assert!(restart.ledger.weigh(&last_set()).is_err(), "signing twice counts once");
+    assert!(
+        restart.ledger.weigh(&last_set(), |owner| Ok(KeyList::initial(owner))).is_err(),
+        "signing twice counts once"
+    );
     // Merge two copies.
     let copy = checked().sign(&key(104)).sign(&key(101));
     let joined = restart.join(copy).document.check(&genesis()).unwrap();
-    joined.ledger.weigh(&last_set()).unwrap();
+    joined.ledger.weigh(&last_set(), |owner| Ok(KeyList::initial(owner))).unwrap();
+}
+
+#[test]
+fn an_owner_counts_once_and_only_with_enough_of_its_current_keys() {
+    let address = |seed| public(seed).parse::<Address>().unwrap();
+    let rotated = KeyList::new(2, [201, 202, 203].map(address).into()).unwrap();
+    let is_approved = |seeds: &[u8]| {
+        let signed = seeds.iter().fold(checked(), |restart, seed| restart.join(checked().sign(&key(*seed))));
+        let keys_of = |owner| Ok(if owner == address(103) { rotated.clone() } else { KeyList::initial(owner) });
+        signed.document.check(&genesis()).unwrap().ledger.weigh(&last_set(), keys_of).is_ok()
+    };
+    assert!(is_approved(&[101, 102, 201, 203]));
+    assert!(!is_approved(&[101, 102, 103, 201, 201]));
+    assert!(!is_approved(&[101, 201, 202, 203]));
 }
 
 #[test]

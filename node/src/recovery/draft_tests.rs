@@ -42,6 +42,7 @@ fn report(node: u8, epoch: u64, height: u64, view: u64, kind: VoteKind) -> Repor
                 name: format!("v{node}"),
                 public_key: public(node),
                 power: 1,
+                owner_keys: None,
             })
             .collect(),
     }

@@ -2,6 +2,7 @@
 
 use bizra_simplex::types::{Digest, Epoch, View};
 use bizra_simplex::{Protocol, Version};
+use bizra_transaction::{Address, KeyList};
 use serde::{Deserialize, Serialize};
 
 use super::RecoveryError;
@@ -89,6 +90,19 @@ pub struct ReportedValidator {
     pub public_key: String,
     /// Its power.
     pub power: u64,
+    /// Its owner's key list after the best block, encoded. The field is absent if the address is the only key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner_keys: Option<String>,
+}
+
+impl ReportedValidator {
+    /// The keys that may sign for its owner; `None` if the report is damaged.
+    pub fn keys(&self) -> Option<KeyList> {
+        match &self.owner_keys {
+            Some(encoded) => KeyList::decode(&hex::decode(encoded).ok()?),
+            None => self.owner.parse::<Address>().ok().map(KeyList::initial),
+        }
+    }
 }
 
 impl Report {
@@ -110,6 +124,17 @@ pub fn report(configuration: &Configuration) -> Result<Report, RecoveryError> {
     let record = volume.record()?;
     let survey = volume.survey(None)?.ok_or_else(no_chain)?;
     let hex = |digest: Digest| digest.to_string();
+    let mut validators = Vec::new();
+    for member in &survey.set.members {
+        let keys = survey.ledger.owner_keys(member.owner)?;
+        validators.push(ReportedValidator {
+            owner: member.owner.to_string(),
+            name: member.name.clone(),
+            public_key: hex::encode(member.consensus_key),
+            power: member.power,
+            owner_keys: (keys != KeyList::initial(member.owner)).then(|| hex::encode(keys.encode())),
+        });
+    }
     Ok(Report {
         version: Report::VERSION,
         chain_id: volume.genesis.genesis.chain_id.clone(),
@@ -132,16 +157,6 @@ pub fn report(configuration: &Configuration) -> Result<Report, RecoveryError> {
             .as_ref()
             .and_then(highest_finalize)
             .map(|vote| ReportedFinalize { at: reported((vote.epoch, vote.view)), block: hex(vote.digest) }),
-        validators: survey
-            .set
-            .members
-            .iter()
-            .map(|member| ReportedValidator {
-                owner: member.owner.to_string(),
-                name: member.name.clone(),
-                public_key: hex::encode(member.consensus_key),
-                power: member.power,
-            })
-            .collect(),
+        validators,
     })
 }

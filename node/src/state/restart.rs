@@ -5,10 +5,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use bizra_ledger::{Effect, Member, ValidatorSetRecord};
+use bizra_ledger::{Domain, Effect, Entries as _, EntryKey, Member, ValidatorSetRecord, decode_keys};
 use bizra_simplex::Block;
 use bizra_simplex::types::{Digest, Epoch};
-use bizra_transaction::Address;
+use bizra_transaction::{Address, KeyList};
 
 use super::ledger::Ledger;
 use crate::storage::StorageError;
@@ -31,7 +31,7 @@ pub struct LedgerRestart {
     pub epoch: u64,
     /// Its validators, in the order of their indices.
     pub members: Vec<Member>,
-    /// Accounts that have signed.
+    /// Keys that have signed. Only the ledger knows for which owners they count.
     pub signers: BTreeSet<Address>,
     /// The signing domain of all votes from that epoch on.
     pub domain: Digest,
@@ -69,7 +69,8 @@ pub enum RestartError {
     },
     /// The signers hold too little voting power.
     #[error(
-        "restart {number} is signed by owners of power {signed} of {total} in epoch {epoch}; more than two thirds must sign"
+        "restart {number} is signed by owners of power {signed} of {total} in epoch {epoch}; more than two thirds \
+         must sign, each with enough of its account's current keys"
     )]
     Owners {
         /// The restart number.
@@ -92,10 +93,19 @@ pub enum RestartError {
 }
 
 impl LedgerRestart {
-    /// Checks that the signers own more than two thirds of the set's voting power.
-    pub fn weigh(&self, set: &ValidatorSetRecord) -> Result<(), RestartError> {
-        let signing = set.members.iter().filter(|member| self.signers.contains(&member.owner));
-        let signed = signing.fold(0_u64, |sum, member| sum.saturating_add(member.power));
+    /// Checks that owners with more than two thirds of the set's voting power have signed, each with enough of its keys.
+    pub fn weigh(
+        &self,
+        set: &ValidatorSetRecord,
+        keys_of: impl Fn(Address) -> Result<KeyList, StorageError>,
+    ) -> Result<(), RestartError> {
+        let signers: Vec<Address> = self.signers.iter().copied().collect();
+        let mut signed = 0_u64;
+        for member in &set.members {
+            if keys_of(member.owner)?.accepts(&signers) {
+                signed = signed.saturating_add(member.power);
+            }
+        }
         let total = set.total();
         if 3 * u128::from(signed) > 2 * u128::from(total) {
             return Ok(());
@@ -139,6 +149,11 @@ impl Ledger {
         Ok(Some(restart))
     }
 
+    /// An owner's keys after the executed block, which need not be written yet.
+    pub fn owner_keys(&self, owner: Address) -> Result<KeyList, StorageError> {
+        decode_keys(owner, self.entries.get(&EntryKey::of(Domain::Keys, owner))?)
+    }
+
     /// Checks a restart that follows the executed block against the local block, state and owners.
     pub fn confirm(&self, restart: &LedgerRestart) -> Result<(), RestartError> {
         let LedgerRestart { number, height, .. } = *restart;
@@ -148,7 +163,7 @@ impl Ledger {
         }
         let epoch = restart.block_epoch;
         let set = self.validators_of_epoch(epoch).ok_or(RestartError::NoSet { number, epoch })?;
-        restart.weigh(&set)?;
+        restart.weigh(&set, |owner| self.owner_keys(owner))?;
         let found = self.state_commitment()?;
         if found != restart.state {
             return Err(RestartError::State { number, height, wanted: restart.state, found });

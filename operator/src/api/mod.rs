@@ -46,8 +46,8 @@ pub use projection::{ProjectionSink, ProjectionSpec};
 pub use reference::reference;
 pub use schema::definitions;
 pub use validator::{
-    NodeReference, OwnerSpec, PendingTransaction, Refusal, SagaRecord, SagaStep, UnbondingStake, Validator,
-    ValidatorDeletionPolicy, ValidatorSpec, ValidatorStatus,
+    AccountKeys, NodeReference, OwnerSpec, PendingTransaction, Refusal, SagaRecord, SagaStep, UnbondingStake,
+    Validator, ValidatorDeletionPolicy, ValidatorSpec, ValidatorStatus,
 };
 pub use workload::WorkloadSpec;
 

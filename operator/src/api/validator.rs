@@ -114,7 +114,9 @@ pub struct OwnerSpec {
     /// Name of a Secret in the same namespace.
     #[schemars(length(min = 1, max = 253), regex(pattern = OBJECT_NAME))]
     pub secret_name: String,
-    /// Entry of the Secret that holds the private key: 64 lowercase hex digits, as written by `bizra-node keygen`.
+    /// Entry of the Secret that holds the private key: 64 lowercase hex digits, as written by `bizra-node keygen`. If
+    /// the account has set other keys, it holds up to 8 of them, one per line, and a second entry holds the account's
+    /// address. That entry's name ends in `.address` instead of `.key`, as in `owner.address`.
     #[serde(default = "default_secret_key")]
     #[schemars(length(min = 1, max = 253), regex(pattern = SECRET_KEY))]
     pub secret_key: String,
@@ -167,6 +169,16 @@ impl SagaStep {
     }
 }
 
+/// The keys that may sign for an account.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+pub struct AccountKeys {
+    /// How many of the keys must sign.
+    pub threshold: i32,
+    /// The public keys, in lowercase hex.
+    #[schemars(length(max = 8), inner(length(max = 64)))]
+    pub keys: Vec<String>,
+}
+
 /// Observed state of a validator.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
@@ -180,10 +192,13 @@ pub struct ValidatorStatus {
     /// The step whose transaction is pending. Unset if no transaction is pending.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<SagaStep>,
-    /// Address of the owner's account: its Ed25519 public key, in lowercase hex.
+    /// Address of the owner's account, in lowercase hex.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub address: Option<String>,
+    /// The keys of the owner's account, as last read from the chain. Unset if the address is its only key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner_keys: Option<AccountKeys>,
     /// The `BizraNode` that validates. It differs from `spec.nodeRef` after that node's host was lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]

@@ -2,12 +2,14 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use bizra_proto::ceremony::decode_hex;
 use bizra_proto::v1::{
     self, GetAccountRequest, GetChainRequest, GetTransactionRequest, GetValidatorRequest, GetValidatorSetRequest,
-    ProveKeyRequest, SubmitRequest, admin_client::AdminClient, ledger_client::LedgerClient,
+    ProveKeyRequest, SubmitRequest, admin_client::AdminClient, assets_client::AssetsClient,
+    ledger_client::LedgerClient,
 };
 use bizra_simplex::types::{Digest, Signature};
-use bizra_transaction::{Address, KeyProof, TransactionId};
+use bizra_transaction::{Address, KeyList, KeyProof, TransactionId};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use tonic::{Code, Status, transport::Channel};
 
@@ -159,6 +161,7 @@ impl Ledger {
 }
 
 async fn query_owner(channel: Channel, query: OwnerQuery<'_>, height: u64) -> Result<OwnerView, Status> {
+    let keys = query_keys(channel.clone(), query.owner, height).await?;
     let mut ledger = LedgerClient::new(channel);
     let address = query.owner.0.to_vec();
     let account = ledger.get_account(GetAccountRequest { address: address.clone(), height }).await?.into_inner();
@@ -170,6 +173,7 @@ async fn query_owner(channel: Channel, query: OwnerQuery<'_>, height: u64) -> Re
     }
     let chain = ledger.get_chain(GetChainRequest {}).await?.into_inner();
     let policy = read_policy(chain.policy.as_ref()).ok_or_else(|| Status::unimplemented("unknown admission mode"))?;
+    let genesis_hash = Digest(decode_hex(&chain.genesis_hash).ok_or_else(|| Status::internal("invalid genesis hash"))?);
     let set = ledger.get_validator_set(GetValidatorSetRequest { epoch: None }).await?.into_inner();
     let before = match set.epoch.checked_sub(1) {
         Some(epoch) => match ledger.get_validator_set(GetValidatorSetRequest { epoch: Some(epoch) }).await {
@@ -192,7 +196,23 @@ async fn query_owner(channel: Channel, query: OwnerQuery<'_>, height: u64) -> Re
         }
     };
     let (balance, nonce) = (account.balance, account.nonce);
-    Ok(OwnerView { height, balance, nonce, validator, set, before, receipt, policy, candidates })
+    Ok(OwnerView { height, balance, nonce, keys, genesis_hash, validator, set, before, receipt, policy, candidates })
+}
+
+async fn query_keys(channel: Channel, owner: Address, height: u64) -> Result<Option<KeyList>, Status> {
+    let request = v1::GetAccountKeysRequest { address: owner.0.to_vec(), height };
+    let reported = match AssetsClient::new(channel).get_account_keys(request).await {
+        // An earlier node version cannot have executed a key change. It must agree with newer nodes.
+        Err(status) if status.code() == Code::Unimplemented => return Ok(None),
+        response => response?.into_inner().keys,
+    };
+    let list = reported.and_then(read_keys).ok_or_else(|| Status::internal("invalid key list"))?;
+    Ok((list != KeyList::initial(owner)).then_some(list))
+}
+
+fn read_keys(list: v1::AccountKeys) -> Option<KeyList> {
+    let keys = list.keys.into_iter().map(|key| key.try_into().ok().map(Address)).collect::<Option<_>>()?;
+    KeyList::new(list.threshold.try_into().ok()?, keys).ok()
 }
 
 /// Asks a node to prove that its consensus key is to belong to this owner.

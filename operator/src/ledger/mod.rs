@@ -13,7 +13,8 @@ pub use owner::{OwnerKey, OwnerKeyError, OwnerSeed, SEED};
 use std::collections::BTreeMap;
 
 use bizra_proto::{policy::Policy, v1};
-use bizra_transaction::Address;
+use bizra_simplex::types::Digest;
+use bizra_transaction::{Address, KeyList};
 
 /// Reads the policy that a node reports; `None` if its admission mode is unknown. Earlier node versions report no
 /// policy. They must agree with newer nodes, which report the default on such a chain.
@@ -30,6 +31,10 @@ pub struct OwnerView {
     pub balance: u64,
     /// How many transactions of the account were applied.
     pub nonce: u64,
+    /// The account's keys. `None` if its address is its only key.
+    pub keys: Option<KeyList>,
+    /// Hash of the chain's genesis.
+    pub genesis_hash: Digest,
     /// The owner's validator and stake.
     pub validator: v1::GetValidatorResponse,
     /// The most recently computed set: that of the current or the next epoch.

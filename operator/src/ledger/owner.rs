@@ -2,15 +2,21 @@
 
 use std::sync::Arc;
 
-use bizra_transaction::Address;
+use bizra_proto::ceremony::decode_hex;
+use bizra_transaction::{Address, KEYS_MAX};
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use k8s_openapi::api::core::v1::Secret;
 use zeroize::{Zeroize as _, Zeroizing};
 
 pub use crate::resources::owners::SEED;
 
-/// The Ed25519 key of an account. It is zeroized on drop and read again for each reconcile.
-pub struct OwnerKey(SigningKey);
+/// An account and the Ed25519 keys that the operator holds for it. They are zeroized on drop and read again for each
+/// reconcile.
+pub struct OwnerKey {
+    address: Address,
+    /// At least one, in ascending order of their public keys.
+    keys: Vec<SigningKey>,
+}
 
 /// A Secret does not contain a valid owner key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -21,28 +27,67 @@ pub enum OwnerKeyError {
     /// The key holds something else.
     #[error("its key {0} does not contain 64 lowercase hex digits, as written by `bizra-node keygen`")]
     Malformed(String),
+    /// The key holds more private keys than an account can have.
+    #[error("its key {0} holds more than {KEYS_MAX} private keys; remove those that the account no longer has")]
+    TooMany(String),
+    /// The account's address is invalid, or is missing beside several private keys.
+    #[error("its key {0} must hold the address of the owner's account")]
+    Address(String),
+}
+
+fn public(key: &SigningKey) -> Address {
+    Address(VerificationKeyBytes::from(key).into())
 }
 
 impl OwnerKey {
-    /// Reads the key of this name.
+    /// The Secret's entry for the account's address, given the entry for its keys.
+    pub fn address_entry(name: &str) -> String {
+        format!("{}.address", name.strip_suffix(".key").unwrap_or(name))
+    }
+
+    /// Reads the entry of this name, which has one key per line. Without an address, a single key is its own account.
     pub fn read(secret: &Secret, name: &str) -> Result<Self, OwnerKeyError> {
-        hex_of(secret, name).map(|seed| Self(SigningKey::from(*seed)))
+        let (text, entry) = (text_of(secret, name)?, Self::address_entry(name));
+        let malformed = || OwnerKeyError::Malformed(name.to_owned());
+        // Growing the vector would leave copies of the keys in memory.
+        let mut owner = Self { address: Address([0; 32]), keys: Vec::with_capacity(KEYS_MAX) };
+        for line in text.split_whitespace() {
+            if owner.keys.len() == KEYS_MAX {
+                return Err(OwnerKeyError::TooMany(name.to_owned()));
+            }
+            let seed = Zeroizing::new(decode_hex::<32>(line.trim_start_matches('\u{feff}')).ok_or_else(malformed)?);
+            let key = SigningKey::from(*seed);
+            if let Err(index) = owner.keys.binary_search_by_key(&public(&key), public) {
+                owner.keys.insert(index, key);
+            }
+        }
+        owner.address = match (text_of(secret, &entry), &owner.keys[..]) {
+            (_, []) => return Err(malformed()),
+            (Err(OwnerKeyError::Missing(_)), [only]) => public(only),
+            (text, _) => text.ok().and_then(|text| text.parse().ok()).ok_or(OwnerKeyError::Address(entry))?,
+        };
+        Ok(owner)
     }
 
-    /// The key's account.
+    /// The account.
     pub fn address(&self) -> Address {
-        Address(VerificationKeyBytes::from(&self.0).into())
+        self.address
     }
 
-    /// The key in the format of `bizra-node keygen`: 64 lowercase hex digits.
+    /// The first key in the format of `bizra-node keygen`: 64 lowercase hex digits.
     pub fn to_hex(&self) -> Zeroizing<String> {
-        let key = Zeroizing::new(<[u8; 32]>::from(self.0));
+        let key = Zeroizing::new(<[u8; 32]>::from(self.keys[0]));
         Zeroizing::new(hex::encode(*key))
     }
 
-    /// The key.
-    pub fn signing_key(&self) -> &SigningKey {
-        &self.0
+    /// The public keys, in ascending order.
+    pub fn signers(&self) -> Vec<Address> {
+        self.keys.iter().map(public).collect()
+    }
+
+    /// The private keys.
+    pub fn signing_keys(&self) -> Vec<&SigningKey> {
+        self.keys.iter().collect()
     }
 }
 
@@ -61,12 +106,12 @@ impl OwnerSeed {
 
     /// Reads the seed of a Secret.
     pub fn read(secret: &Secret) -> Result<Self, OwnerKeyError> {
-        hex_of(secret, SEED).map(|seed| Self(Arc::new(seed)))
+        Self::parse(&text_of(secret, SEED)?).ok_or_else(|| OwnerKeyError::Malformed(SEED.to_owned()))
     }
 
     /// Parses a seed from hex.
     pub fn parse(text: &str) -> Option<Self> {
-        bizra_proto::ceremony::decode_hex::<32>(text.trim_end()).map(|seed| Self(Arc::new(Zeroizing::new(seed))))
+        decode_hex::<32>(text.trim_end()).map(|seed| Self(Arc::new(Zeroizing::new(seed))))
     }
 
     /// The seed in the format of its Secret.
@@ -77,7 +122,8 @@ impl OwnerSeed {
     /// Derives the owner key of the Validator with this name.
     pub fn owner(&self, validator: &str) -> OwnerKey {
         let seed = Zeroizing::new(bizra_proto::ceremony::derive_owner_key(&self.0, validator));
-        OwnerKey(SigningKey::from(*seed))
+        let keys = vec![SigningKey::from(*seed)];
+        OwnerKey { address: public(&keys[0]), keys }
     }
 }
 
@@ -87,17 +133,17 @@ impl std::fmt::Debug for OwnerSeed {
     }
 }
 
-fn hex_of(secret: &Secret, name: &str) -> Result<Zeroizing<[u8; 32]>, OwnerKeyError> {
+fn text_of(secret: &Secret, name: &str) -> Result<Zeroizing<String>, OwnerKeyError> {
     let data = secret.data.as_ref().and_then(|data| data.get(name));
     let data = data.ok_or_else(|| OwnerKeyError::Missing(name.to_owned()))?;
-    let text = std::str::from_utf8(&data.0).ok();
-    let seed = text.and_then(|text| bizra_proto::ceremony::decode_hex::<32>(text.trim_end()));
-    seed.map(Zeroizing::new).ok_or_else(|| OwnerKeyError::Malformed(name.to_owned()))
+    bizra_proto::text::decode(&data.0).map(Zeroizing::new).map_err(|_| OwnerKeyError::Malformed(name.to_owned()))
 }
 
 impl Drop for OwnerKey {
     fn drop(&mut self) {
-        self.0.zeroize();
+        for key in &mut self.keys {
+            key.zeroize();
+        }
     }
 }
 
@@ -131,6 +177,24 @@ mod tests {
         }
         let missing = OwnerKey::read(&secret(hex.as_bytes()), "other").map(|_| ());
         assert_eq!(missing, Err(OwnerKeyError::Missing("other".to_owned())));
+    }
+
+    #[test]
+    fn up_to_eight_keys_are_read_with_the_address_of_their_account() {
+        let account = public(&SigningKey::from([20; 32]));
+        let read = |seeds: &[u8], address: Option<&str>| {
+            let files: Vec<String> =
+                seeds.iter().map(|seed| format!("\u{feff}{}\r\n", hex::encode([*seed; 32]))).collect();
+            let mut secret = secret(files.concat().as_bytes());
+            let entry = address.map(|text| ("owner.address".to_owned(), k8s_openapi::ByteString(text.into())));
+            secret.data.as_mut().unwrap().extend(entry);
+            OwnerKey::read(&secret, "owner.key").map(|owner| (owner.address(), owner.signers().len()))
+        };
+        let text = format!("{}\r\n", account.to_bech32m());
+        assert_eq!(read(&[1, 2, 1], Some(&text)), Ok((account, 2)));
+        assert!(matches!(read(&[1, 2], None), Err(OwnerKeyError::Address(_))));
+        assert!(matches!(read(&[1], Some("bizra1")), Err(OwnerKeyError::Address(_))));
+        assert!(matches!(read(&[1, 2, 3, 4, 5, 6, 7, 8, 9], Some(&text)), Err(OwnerKeyError::TooMany(_))));
     }
 
     #[test]

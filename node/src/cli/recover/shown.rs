@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::recovery::CheckedRestart;
+use crate::recovery::{CheckedRestart, Report};
 
 /// A summary of a restart document, for text and JSON output.
 #[derive(Serialize)]
@@ -15,11 +15,14 @@ pub(super) struct Shown {
     epoch: u64,
     may_lose_finality: bool,
     validators: Vec<ShownValidator>,
-    /// Owners that have signed.
-    pub(super) signers: Vec<String>,
+    /// Keys that have signed.
+    signers: Vec<String>,
+    /// The owners for which too few keys have signed, according to a report.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing: Vec<MissingOwner>,
     /// The signers' power and the total power, according to a report.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) signed_power: Option<(u64, u64)>,
+    signed_power: Option<(u64, u64)>,
     /// The reporting validators' power and the total power. Set only by `draft`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) reporting_power: Option<(u64, u64)>,
@@ -32,6 +35,32 @@ struct ShownValidator {
     owner: String,
     public_key: String,
     power: u64,
+}
+
+#[derive(Serialize)]
+struct MissingOwner {
+    name: String,
+    threshold: u8,
+    keys: Vec<String>,
+}
+
+impl Shown {
+    /// Adds the signers' power and the missing owners. Returns `None` if the report is damaged.
+    pub(super) fn weigh(&mut self, checked: &CheckedRestart, report: &Report) -> Option<()> {
+        let signers: Vec<_> = checked.ledger.signers.iter().copied().collect();
+        let (signed, total) = self.signed_power.insert((0, 0));
+        for validator in &report.validators {
+            let list = validator.keys()?;
+            *total = total.saturating_add(validator.power);
+            if list.accepts(&signers) {
+                *signed = signed.saturating_add(validator.power);
+            } else {
+                let keys = list.keys().iter().map(ToString::to_string).collect();
+                self.missing.push(MissingOwner { name: validator.name.clone(), threshold: list.threshold(), keys });
+            }
+        }
+        Some(())
+    }
 }
 
 /// Summarizes a validated document.
@@ -52,6 +81,7 @@ pub(super) fn shown(checked: &CheckedRestart) -> Shown {
         may_lose_finality: document.may_lose_finality,
         validators: checked.ledger.members.iter().map(validator).collect(),
         signers: checked.ledger.signers.iter().map(ToString::to_string).collect(),
+        missing: Vec::new(),
         signed_power: None,
         reporting_power: None,
     }
@@ -80,6 +110,9 @@ pub(super) fn text(shown: &Shown) -> String {
         lines.push(format!("validator {name}  power {power}\n  owner {owner}\n  key   {public_key}"));
     }
     lines.extend(shown.signers.iter().map(|signer| format!("signed by {signer}")));
+    for MissingOwner { name, threshold, keys } in &shown.missing {
+        lines.push(format!("missing: the owner of {name}, which needs {threshold} of {}", keys.join(", ")));
+    }
     if let Some((signed, total)) = shown.signed_power {
         let enough = if is_quorum(signed, total) { "enough" } else { "not enough: more than two thirds must sign" };
         lines.push(format!("signed by owners of {signed} of {total} voting power: {enough}"));

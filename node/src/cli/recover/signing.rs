@@ -43,7 +43,7 @@ pub struct SignArgs {
     /// The document.
     #[command(flatten)]
     pub agreed: AgreedDocument,
-    /// Key file of the owner.
+    /// Key file of the owner. If the owner's account needs several keys, sign once with each.
     #[arg(long, value_name = "FILE", required_unless_present = "seed", conflicts_with = "seed")]
     pub key: Option<PathBuf>,
     /// File with the operator's owner seed. Signs for every validator of the document whose owner derives from it.
@@ -68,8 +68,8 @@ pub struct AttachArgs {
     /// The document.
     #[command(flatten)]
     pub agreed: AgreedDocument,
-    /// Address of the owner who signed.
-    #[arg(long, value_name = "ADDRESS")]
+    /// Address of the key that signed. It is the owner's address unless the account has set other keys.
+    #[arg(long, visible_alias = "signer", value_name = "ADDRESS")]
     pub owner: String,
     /// File with the Ed25519 signature of the prepared file: 64 bytes, or the same in hex or Base64.
     #[arg(long, value_name = "FILE")]
@@ -94,7 +94,7 @@ impl AgreedDocument {
         files::replace(&self.document, &signed.document.to_file())?;
         let (hash, owners) = (signed.hash, owners.iter().map(ToString::to_string).collect::<Vec<_>>());
         let document = json!({ "owner": owners.first(), "owners": owners, "hash": hash.to_string() });
-        let lines = owners.iter().map(|owner| format!("owner {owner} has signed document {hash}"));
+        let lines = owners.iter().map(|owner| format!("key {owner} has signed document {hash}"));
         self.output.print(&document, |_| lines.collect::<Vec<_>>().join("\n"))
     }
 }

@@ -40,7 +40,8 @@ pub fn spec_of<'a>(node: &BizraNode, observed: &'a Observed) -> Option<&'a Peeri
     network.spec.peering.as_ref().filter(|_| validates && observed.replaced_by.is_none())
 }
 
-/// Reads the Service, and signs an authorization if the one in the configuration is missing or due.
+/// Reads the Service, and signs an authorization if the one in the configuration is missing or due, or if the
+/// owner's Secret holds other keys.
 pub(super) async fn observe(
     (context, source): (&Context, Source),
     node: &BizraNode,
@@ -55,16 +56,28 @@ pub(super) async fn observe(
     }
     let service = reading::one(context, source, &namespace, &service, "the Service").await?;
     let file = observed.config.as_ref().and_then(|config| config.data.as_ref()?.get(config_map::FILE));
-    let current = file.and_then(|file| config_map::authorization(file));
-    let (mut authorization, now) = (current, observed.now.as_second().unsigned_abs());
+    let mut authorization = file.and_then(|file| config_map::authorization(file));
+    let now = observed.now.as_second().unsigned_abs();
     let owned = validators.iter().find(|validator| replacement::nodes(validator).any(|node| node == name));
-    if let (Some((chain, key)), Some(owned)) = (subject(node, observed), owned)
-        && !current.is_some_and(|current| current.expiry_seconds > now + RENEWAL_SECONDS && current.covers(chain, &key))
-        // The Validator reports a key that cannot be read.
+    let (Some((chain, key)), Some(owned)) = (subject(node, observed), owned) else {
+        return Ok(Parts { service, authorization });
+    };
+    let valid = authorization
+        .as_ref()
+        .filter(|current| current.expiry_seconds > now + RENEWAL_SECONDS && current.covers(chain, &key));
+    // A generated key never changes, so it is not read again.
+    if (owned.spec.owner.is_some() || !valid.is_some_and(NodeAuthorization::is_short))
+        // The Validator reports a key that cannot be read, or that belongs to another account.
         && let Ok(Ok(owner)) = validator::observe::owner(context, owned, observed.network.as_ref()).await
+        && valid.is_none_or(|valid| {
+            validator::observe::known_address(owned).is_none_or(|known| known == owner.address())
+                && (valid.owner, valid.signers()) != (owner.address(), owner.signers())
+        })
     {
-        let expiry = now + NodeAuthorization::LIFETIME_SECONDS;
-        authorization = Some(NodeAuthorization::sign(owner.signing_key(), chain, &key, expiry));
+        // Every key signs, because the account's keys cannot be read before the node is admitted.
+        let unsigned = NodeAuthorization::unsigned(owner.address(), now + NodeAuthorization::LIFETIME_SECONDS);
+        authorization =
+            Some(owner.signing_keys().into_iter().fold(unsigned, |signed, by| signed.signed_by(by, chain, &key)));
     }
     Ok(Parts { service, authorization })
 }
@@ -94,7 +107,7 @@ pub(super) fn configuration(node: &BizraNode, observed: &Observed) -> Option<Pee
         addresses: address(node, observed).into_iter().collect(),
         seeds: spec.seeds.iter().filter(|seed| peering::has_valid_port(seed)).cloned().collect(),
         members: members.map(|(owner, _)| owner.to_bech32m()).collect(),
-        authorization: observed.peering.authorization.map(|authorization| authorization.to_string()),
+        authorization: observed.peering.authorization.as_ref().map(ToString::to_string),
         ..PeeringConfiguration::default()
     })
 }

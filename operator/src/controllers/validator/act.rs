@@ -1,10 +1,13 @@
 //! Executes the plan: at most one write to the API server, or one transaction submitted to the nodes.
 
-use bizra_transaction::{Address, ChainId, KeyProof, Operation, Terms, TransactionId};
+use bizra_transaction::{
+    Address, AnyAction, ChainId, Envelope, KeyProof, Operation, Terms, TransactionId, UnsignedTransaction,
+};
 use kube::{Resource as _, ResourceExt as _};
 use serde_json::json;
 
 use super::{
+    keys,
     observe::Observed,
     plan::{FINALIZER, Step},
     replacement, saga,
@@ -101,22 +104,30 @@ pub(super) fn sign(
     let chain = ChainId::new(chain_id).ok_or_else(|| build_error(&"the Network's chain ID is invalid"))?;
     let expiry_height = view.height.saturating_add(EXPIRY_BLOCKS);
     let fee = view.fee(&owner.address().0, validator.spec.fee.parse().map_err(|error| build_error(&error))?);
+    // Only members vote. They are exempt from the minimum fee, and often have no balance.
+    let fee = if operation.step().is_ballot() { 0 } else { fee };
     let terms = Terms { chain, nonce: view.nonce, fee, expiry_height };
-    let sign = |operation: Operation| terms.sign(&operation, owner.signing_key());
+    let own = |operation: Operation| AnyAction::Operation(Box::new(operation));
     let proof = || proof.ok_or_else(|| build_error(&"the node's key proof is missing"));
-    let bytes = match operation {
-        saga::Operation::Reserve(amount) => sign(Operation::ReserveStake { amount: *amount }),
-        saga::Operation::Register(name) => sign(Operation::RegisterValidator { name: name.clone() }),
-        saga::Operation::Activate => sign(Operation::ActivateValidator(proof()?)),
-        saga::Operation::Rotate => sign(Operation::RotateConsensusKey(proof()?)),
-        saga::Operation::Deactivate => sign(Operation::DeactivateValidator),
-        saga::Operation::Deregister => sign(Operation::DeregisterValidator),
-        saga::Operation::Release(amount) => sign(Operation::ReleaseStake { amount: *amount }),
-        saga::Operation::Collect => sign(Operation::ReleaseStake { amount: 0 }),
-        // Only members vote. They are exempt from the minimum fee, and often have no balance.
-        saga::Operation::Vote(ballot) => Terms { fee: 0, ..terms }.sign_ballot(ballot, owner.signing_key()),
+    let action = match operation {
+        saga::Operation::Reserve(amount) => own(Operation::ReserveStake { amount: *amount }),
+        saga::Operation::Register(name) => own(Operation::RegisterValidator { name: name.clone() }),
+        saga::Operation::Activate => own(Operation::ActivateValidator(proof()?)),
+        saga::Operation::Rotate => own(Operation::RotateConsensusKey(proof()?)),
+        saga::Operation::Deactivate => own(Operation::DeactivateValidator),
+        saga::Operation::Deregister => own(Operation::DeregisterValidator),
+        saga::Operation::Release(amount) => own(Operation::ReleaseStake { amount: *amount }),
+        saga::Operation::Collect => own(Operation::ReleaseStake { amount: 0 }),
+        saga::Operation::Vote(ballot) => AnyAction::Ballot(*ballot),
     };
-    let bytes = bytes.map_err(|error| build_error(&error))?;
+    let (sender, signers) = (owner.address(), keys::signers(view, owner));
+    let unsigned = if signers == [sender] {
+        UnsignedTransaction::new(sender, &terms, &action).map_err(|error| build_error(&error))?
+    } else {
+        let envelope = Envelope::new(view.genesis_hash, signers);
+        UnsignedTransaction::format_2(sender, &terms, &envelope, &action).map_err(|error| build_error(&error))?
+    };
+    let bytes = unsigned.sign_all(&owner.signing_keys()).map_err(|error| build_error(&error))?;
     Ok(PendingTransaction {
         step: operation.step(),
         id: TransactionId::of(&bytes).to_string(),

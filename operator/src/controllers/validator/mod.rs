@@ -7,6 +7,7 @@ pub mod ballots;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 mod crash_tests;
+mod keys;
 pub mod observe;
 pub mod plan;
 mod probation;

@@ -13,6 +13,7 @@ use tonic::transport::Channel;
 
 use super::{
     ballots,
+    plan::has_finalizer,
     replacement::{self, RelatedResources},
 };
 use crate::{
@@ -66,10 +67,14 @@ impl Observed {
     }
 }
 
-/// True if the account can no longer change: it has sent a transaction, or it is the only possible owner. Until then, a
-/// wrong Secret can be corrected.
+/// True if the account can no longer change: it has sent a transaction, this object holds the stake of its activated
+/// validator, or it is the only possible owner. Until then, a wrong Secret can be corrected.
 fn is_bound(validator: &Validator) -> bool {
-    let acted = |status: &ValidatorStatus| status.transaction.is_some() || !status.history.is_empty();
+    let acted = |status: &ValidatorStatus| {
+        status.transaction.is_some()
+            || !status.history.is_empty()
+            || (status.public_key.is_some() && has_finalizer(validator))
+    };
     validator.spec.owner.is_none() || validator.status.as_ref().is_some_and(acted)
 }
 
@@ -79,8 +84,8 @@ fn address_of(validator: &Validator, owner: Option<&Result<OwnerKey, Reason>>) -
     if is_bound(validator) { known.or_else(of_key) } else { of_key().or(known) }
 }
 
-/// The owner's address in the status. The operator records only addresses whose key it has read.
-pub(super) fn known_address(validator: &Validator) -> Option<Address> {
+/// The owner's address in the status. The operator records only addresses whose keys it has read.
+pub fn known_address(validator: &Validator) -> Option<Address> {
     let address = validator.status.as_ref()?.address.as_deref()?;
     decode_hex(address).map(Address)
 }

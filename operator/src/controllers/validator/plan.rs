@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 
 use super::{
-    ballots,
+    ballots, keys,
     observe::Observed,
     probation,
     replacement::{self, NodeAssignment},
@@ -163,7 +163,7 @@ fn plan_replacement(validator: &Validator, observed: &Observed, plan: &mut Plan)
     }
 }
 
-fn has_finalizer(validator: &Validator) -> bool {
+pub(super) fn has_finalizer(validator: &Validator) -> bool {
     validator.finalizers().iter().any(|finalizer| finalizer == FINALIZER)
 }
 
@@ -212,6 +212,10 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
             return;
         }
     };
+    if keys::is_unproven(validator, observed, address) {
+        plan.stalled = keys::problem(validator, observed, address);
+        return;
+    }
     // The responding nodes may be behind those that responded earlier, and may not have seen a completed step.
     let known = status.history.iter().filter_map(|record| record.height.or(record.settled_height)).max().unwrap_or(0);
     if signed(view.height) < known {
@@ -231,12 +235,19 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
         plan_saga(validator, observed, (network, view, address), plan);
     }
     if let Some(pending) = pending {
+        // Nodes reject such a transaction. It stays pending, because the owner could restore the keys before it expires.
+        let is_revoked = keys::are_revoked(view, &pending);
         if !pending.step.is_ballot() || plan.step.is_some() {
-            let message = format!("{:?} is in progress: transaction {}", pending.step, pending.id);
-            plan.waiting = Some(Reason::new(&format!("{:?}", pending.step), message));
+            let PendingTransaction { step, id, expiry_height, .. } = &pending;
+            let message = if is_revoked {
+                format!("the keys that signed transaction {id} were revoked; it expires at height {expiry_height}")
+            } else {
+                format!("{step:?} is in progress: transaction {id}")
+            };
+            plan.waiting = Some(Reason::new(&format!("{step:?}"), message));
         }
-        plan.step = Some(Step::Submit(pending));
-    } else if plan.step.is_none() && key_problem(observed, address).is_none() {
+        plan.step = (!is_revoked).then_some(Step::Submit(pending));
+    } else if plan.step.is_none() && keys::problem(validator, observed, address).is_none() {
         let ballot = ballots::next(view, &address.0, network, &observed.peers);
         plan.step = ballot.map(|ballot| Step::Prepare(Operation::Vote(ballot)));
     }
@@ -263,7 +274,7 @@ fn plan_saga(
             let backoff = probation::backoff(view, history).filter(|_| operation == Operation::Activate);
             let retired = replacement::retired(validator, observed).or_else(|| replacement::key_in_use(observed));
             let retired = retired.filter(|_| operation == Operation::Rotate);
-            if let Some(reason) = key_problem(observed, address) {
+            if let Some(reason) = keys::problem(validator, observed, address) {
                 plan.stalled = Some(reason);
             } else if let Some(reason) = suspension.or(backoff).or(retired) {
                 plan.waiting = Some(reason);
@@ -323,21 +334,6 @@ fn desired<'a>(
         ReportedStatus::Unasked | ReportedStatus::Unknown(_) => None,
     };
     DesiredState::Member { node: &validator.spec.node_ref.name, key, stake: validator.spec.stake.parse().unwrap_or(0) }
-}
-
-/// Why the owner's key cannot sign.
-pub(super) fn key_problem(observed: &Observed, address: Address) -> Option<Reason> {
-    match observed.owner.as_ref()? {
-        Err(reason) => Some(reason.clone()),
-        Ok(key) if key.address() != address => {
-            let message = format!(
-                "the owner's Secret holds the key of account {}, but this validator belongs to {address}; restore that account's key, or delete this Validator with deletionPolicy: Abandon",
-                key.address()
-            );
-            Some(Reason::new("OwnerChanged", message))
-        }
-        Ok(_) => None,
-    }
 }
 
 /// Determines the result of the pending transaction from the finalized state. Until then, only the same bytes are sent.

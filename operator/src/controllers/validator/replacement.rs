@@ -16,7 +16,7 @@ use k8s_openapi::{
 };
 use kube::ResourceExt as _;
 
-use super::{observe::Observed, plan::key_problem, saga, volumes::Volumes};
+use super::{keys, observe::Observed, saga, volumes::Volumes};
 use crate::{
     api::{Activity, BizraNode, BizraNodeSpec, Reconciliation, Signing, Validator, ValidatorStatus, condition},
     domain::{
@@ -125,12 +125,13 @@ pub fn is_replaceable(validator: &Validator) -> bool {
 }
 
 /// True if the owner's key must be read again. False if it was available at the last check, and either could sign a
-/// rotation or could not be checked against a chain that is still unreachable.
+/// rotation or could not be checked against a chain that is still unreachable. Always true after a change of the account's
+/// keys.
 pub fn is_key_in_doubt(validator: &Validator, observed: &Observed) -> bool {
     let replaceable = status_of(validator).and_then(|status| find(&status.conditions, condition::KEY_REPLACEABLE));
     let stays_silent = replaceable.is_some_and(|replaceable| replaceable.reason == "ChainSilent")
         && matches!(observed.view, Some(Err(_)));
-    !is_replaceable(validator) && !stays_silent
+    (!is_replaceable(validator) && !stays_silent) || keys::have_changed(validator, observed)
 }
 
 /// True if the validator's owner can rotate away from this node's key.
@@ -166,17 +167,17 @@ pub fn blocker(validator: &Validator, observed: &Observed) -> Option<Reason> {
         None => return Some(Reason::new("OwnerUnread", "the owner's key has not been read yet")),
         Some(Ok(_)) => {}
     }
+    if let Some(reason) = observed.address(validator).and_then(|address| keys::problem(validator, observed, address)) {
+        return Some(reason);
+    }
     // A member with one validator can read the chain again only after that validator is repaired.
     let has_peering = observed.network.as_ref().is_some_and(|network| network.spec.peering.is_some());
     if has_peering && matches!(observed.view, Some(Err(LedgerError::TooFew))) {
-        return observed.address(validator).and_then(|address| key_problem(observed, address));
+        return None;
     }
     let (Some(address), Some(Ok(view))) = (observed.address(validator), &observed.view) else {
         return Some(Reason::new("ChainSilent", "cannot read the owner's account from the chain"));
     };
-    if let Some(reason) = key_problem(observed, address) {
-        return Some(reason);
-    }
     let chain = &view.validator;
     let fee = view.fee(&address.0, validator.spec.fee.parse().unwrap_or(u64::MAX));
     let (code, message) = if observed.older_duplicate.is_some() {

@@ -5,7 +5,7 @@ use kube::{Resource as _, ResourceExt as _};
 
 use super::{
     act::Outcome,
-    ballots,
+    ballots, keys,
     observe::Observed,
     plan::{NONCE_USED, Plan, append_history},
     replacement, saga,
@@ -92,7 +92,7 @@ pub fn status(
 ) -> ValidatorStatus {
     let old = validator.status.clone().unwrap_or_default();
     let generation = validator.metadata.generation.unwrap_or(0);
-    let address = observed.address(validator);
+    let address = observed.address(validator).filter(|address| !keys::is_unproven(validator, observed, *address));
     let view = observed.view.as_ref().and_then(|view| view.as_ref().ok());
     let not_yet = match outcome {
         Ok(Outcome::NotYet(reason)) => Some(reason),
@@ -140,6 +140,7 @@ pub fn status(
         conditions: conditions.finish(),
         step: transaction.as_ref().map(|transaction| transaction.step),
         address: address.map(|address| address.to_string()),
+        owner_keys: keys::status(validator, observed),
         node: plan.assignment.node.clone(),
         replacement: plan.assignment.replacement.clone(),
         public_key: view

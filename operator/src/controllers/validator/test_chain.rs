@@ -12,7 +12,10 @@ use bizra_simplex::{
     Block, Protocol, Rules,
     types::{Digest, Epoch, Height, Signature, ValidatorIndex, View},
 };
-use bizra_transaction::{Address, KeyProof, TraceId, TransactionId};
+use bizra_transaction::{
+    Address, AnyAction, ChainId, Envelope, Instruction, KeyList, KeyProof, Terms, TraceId, TransactionId,
+    UnsignedTransaction,
+};
 use serde_json::json;
 
 use super::{act, plan::tests as plans, saga};
@@ -106,7 +109,8 @@ pub(super) fn total_funds(view: &OwnerView) -> u64 {
 impl TestChain {
     /// A chain whose founders have staked for all their power.
     pub(super) fn new(founders: Vec<Member>, funds: &[(Address, u64)], parameters: Parameters, policy: Policy) -> Self {
-        let accounts = funds.iter().map(|&(address, balance)| (address, Account { balance, nonce: 0 })).collect();
+        let accounts =
+            funds.iter().map(|&(address, balance)| (address, Account { balance, ..Account::default() })).collect();
         let mut stored = Stored { accounts, ..Stored::default() };
         let stake = |member: &Member| member.power * parameters.stake_per_power;
         let money = StakeTotals { staked: founders.iter().map(stake).sum(), slashed: 0 };
@@ -155,6 +159,18 @@ impl TestChain {
         assert_eq!(self.include(&pending).map(|receipt| receipt.failure.as_str()), Some(""), "{operation:?}");
     }
 
+    /// Sets an account's keys in a transaction of `sender`, which holds all keys that must sign.
+    pub(super) fn set_keys(&mut self, sender: &OwnerKey, account: Address, keys: KeyList) {
+        let (chain, nonce) = (ChainId::new("demo-1").unwrap(), self.owner(sender.address()).nonce);
+        let terms = Terms { chain, nonce, fee: 0, expiry_height: self.height + 1 };
+        let action = AnyAction::Atomic { actions: vec![Instruction::SetKeys(keys).by(account)], memo: &[] };
+        let unsigned =
+            UnsignedTransaction::format_2(sender.address(), &terms, &Envelope::new(BLOCK, sender.signers()), &action);
+        let bytes = unsigned.unwrap().sign_all(&sender.signing_keys()).unwrap();
+        self.block(0, &[&bytes]);
+        assert_eq!(self.receipts[&TransactionId::of(&bytes)].failure, "");
+    }
+
     /// Ends the epoch. Before that, every member leads a block, except that the `silent` nodes miss their turns.
     pub(super) fn end_epoch(&mut self, silent: &[&str]) {
         if !silent.is_empty() {
@@ -187,7 +203,7 @@ impl TestChain {
 
     /// What the nodes respond.
     pub(super) fn query(&self, query: OwnerQuery<'_>) -> OwnerView {
-        let Account { balance, nonce } = self.stored.accounts.get(&query.owner).copied().unwrap_or_default();
+        let Account { balance, nonce, .. } = self.stored.accounts.get(&query.owner).copied().unwrap_or_default();
         let set = |epoch: Option<u64>| {
             let set = self.registry.set(epoch?)?;
             let members = set.members.iter().cloned().map(Into::into).collect();
@@ -199,6 +215,12 @@ impl TestChain {
             height: self.height,
             balance,
             nonce,
+            keys: self
+                .stored
+                .entries
+                .get(&EntryKey::of(Domain::Keys, query.owner))
+                .and_then(|bytes| KeyList::decode(bytes)),
+            genesis_hash: BLOCK,
             validator: self.validator(query.owner),
             set: set(Some(epoch)).unwrap(),
             before: set(epoch.checked_sub(1)).unwrap_or_default(),
