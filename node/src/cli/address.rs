@@ -64,8 +64,8 @@ pub(super) fn parse(text: &str) -> Result<Address, CliError> {
 }
 
 /// Warns if a recipient is probably mistyped. It is not an error, because released versions accept any 32 bytes.
-pub(super) async fn warn_about_recipient(text: &str, client: Option<&Client>) {
-    let Ok(address) = text.parse::<Address>() else { return };
+pub(super) async fn warn_about_recipient(text: Option<&str>, client: Option<&Client>) {
+    let Some((text, Ok(address))) = text.map(|text| (text, text.parse::<Address>())) else { return };
     if !address.is_public_key() {
         progress(format_args!("warning: no key belongs to the recipient {address}, so it can never spend the funds"));
     } else if let Some(client) = client.filter(|_| !Address::looks_like_bech32m(text))

@@ -3,6 +3,7 @@
 use bizra_client::{Client, ClientError};
 use clap::Args;
 
+use super::output::OutputArgs;
 use super::termination::CliError;
 
 /// The `--node` option.
@@ -19,6 +20,18 @@ impl NodeArgs {
     pub async fn connect(&self) -> Result<Client, CliError> {
         Ok(Client::connect(&self.node).await?)
     }
+}
+
+/// The options of a query about the ledger's state.
+#[derive(Args, Clone, Debug)]
+pub(super) struct QueryArgs {
+    /// Query the state at this height. Defaults to the last finalized height.
+    #[arg(long)]
+    pub(super) height: Option<u64>,
+    #[command(flatten)]
+    pub(super) node: NodeArgs,
+    #[command(flatten)]
+    pub(super) output: OutputArgs,
 }
 
 impl From<ClientError> for CliError {

@@ -86,6 +86,9 @@ fn line(event: &v1::Event) -> String {
             let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             // Writing to a string cannot fail.
             let _ = write!(text, " {name}={value}");
+            if name == "definition" {
+                let _ = write!(text, " issuer={}", hex::encode(&event.account));
+            }
         }
     }
     if let Some(memo) = crate::memo::text(&event.memo) {

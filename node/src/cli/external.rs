@@ -7,17 +7,19 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use bizra_client::Client;
 use bizra_proto::text;
-use bizra_transaction::{Address, AnyAction, Terms, UnsignedTransaction};
+use bizra_transaction::{Address, UnsignedTransaction, WrongSignature};
 use clap::Args;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::client::NodeArgs;
 use super::output::OutputArgs;
+use super::signing::SigningArgs;
+use super::submission::SubmissionArgs;
 use super::termination::CliError;
-use super::transaction::{TransferArgs, print_signed, read_signed};
-use super::{address, description, files, owner_key};
+use super::transaction::{print_signed, read_signed};
+use super::transfer::TransferArgs;
+use super::{description, files, owner_key};
 use crate::hexadecimal;
 
 /// Arguments of `tx prepare`.
@@ -26,6 +28,9 @@ pub struct PrepareArgs {
     /// Address of the sender.
     #[arg(long, value_name = "ADDRESS")]
     pub from: String,
+    /// Public key that will sign the prepared file. Repeat it for every signer. Needed if an account has spare keys.
+    #[arg(long, value_name = "PUBLIC_KEY")]
+    pub signer: Vec<Address>,
     /// The transfer.
     #[command(flatten)]
     pub transfer: TransferArgs,
@@ -38,7 +43,8 @@ pub struct PrepareArgs {
     /// Nonce of the sender. By default, it is read from the chain.
     #[arg(long)]
     pub nonce: Option<u64>,
-    /// Number of blocks until the transaction expires, at most 100,000. A busy chain produces 40 per second.
+    /// Number of blocks until the transaction expires. A busy chain produces 40 per second. A payment of the coin
+    /// that only the original key signs allows at most 100,000.
     #[arg(long, value_name = "COUNT", default_value_t = 90_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub expiry_blocks: u64,
     /// The node to query.
@@ -64,12 +70,12 @@ pub struct ShowArgs {
 pub struct AttachArgs {
     /// The prepared transaction.
     pub file: PathBuf,
-    /// File with the Ed25519 signature of that file: 64 bytes, or the same in hex or Base64.
-    #[arg(long, value_name = "FILE", required_unless_present = "key", conflicts_with = "key")]
-    pub signature: Option<PathBuf>,
-    /// Sign with this key file instead.
+    /// File with the Ed25519 signature of that file: 64 bytes, or the same in hex or Base64. May be repeated.
+    #[arg(long, value_name = "FILE", required_unless_present = "key")]
+    pub signature: Vec<PathBuf>,
+    /// Sign with this key file. May be repeated, and combined with --signature.
     #[arg(long, value_name = "FILE")]
-    pub key: Option<PathBuf>,
+    pub key: Vec<PathBuf>,
     /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
@@ -77,43 +83,41 @@ pub struct AttachArgs {
 
 impl PrepareArgs {
     pub(super) async fn run(self) -> Result<(), CliError> {
-        let (sender, action) = (address::parse(&self.from)?, self.transfer.action()?);
-        let client = self.node.connect().await?;
-        address::warn_about_recipient(&self.transfer.to, Some(&client)).await;
-        let terms = terms(&client, sender, (self.nonce, self.fee, self.expiry_blocks)).await?;
-        prepare(sender, &terms, &action, &self.out, self.output)
+        let Self { from, signer, transfer, out, fee, nonce, expiry_blocks, node, output } = self;
+        let (signing, prepare) = (SigningArgs { key: Vec::new(), from: Some(from) }, Some(out));
+        let submission =
+            SubmissionArgs { fee, signing, nonce, expiry_blocks, wait: None, prepare, signer, node, output };
+        transfer.submit(submission).await
     }
-}
-
-/// Completes the terms of a prepared transaction from the chain.
-pub(super) async fn terms(
-    client: &Client,
-    sender: Address,
-    (nonce, fee, expiry_blocks): (Option<u64>, u64, u64),
-) -> Result<Terms, CliError> {
-    let (chain, account) = (client.chain().await?, client.account(sender).await?);
-    let nonce = nonce.unwrap_or(account.next_nonce.max(account.nonce));
-    let expiry_height = chain.finalized_height.saturating_add(expiry_blocks);
-    Ok(Terms { chain: Client::chain_id(&chain)?, nonce, fee, expiry_height })
-}
-
-/// Writes the bytes to sign, and describes them.
-pub(super) fn prepare(
-    sender: Address,
-    terms: &Terms,
-    action: &AnyAction<'_>,
-    file: &Path,
-    output: OutputArgs,
-) -> Result<(), CliError> {
-    let unsigned = UnsignedTransaction::new(sender, terms, action).map_err(CliError::failed)?;
-    files::create(file, unsigned.message())?;
-    description::print(&unsigned.decode().map_err(CliError::failed)?, Vec::new(), output)
 }
 
 fn read_prepared(path: &Path) -> Result<Option<UnsignedTransaction>, CliError> {
     let damaged =
         |error| CliError::Failed(format!("{} is damaged ({error}); copy it as a binary file", path.display()));
     UnsignedTransaction::from_message(&files::read_bytes(path)?).map_err(damaged)
+}
+
+fn require_prepared(path: &Path) -> Result<UnsignedTransaction, CliError> {
+    read_prepared(path)?
+        .ok_or_else(|| CliError::Failed(format!("{} is not a file of `tx prepare` or `--prepare`", path.display())))
+}
+
+fn sign_with(unsigned: &UnsignedTransaction, path: &Path) -> Result<[u8; 64], CliError> {
+    let key = owner_key::read(path)?;
+    if !unsigned.signers().contains(&owner_key::address(&key)) {
+        let remedy = "use a key that `tx show` lists, or prepare it again with --signer";
+        return Err(CliError::Failed(format!("{} is not a signer of this transaction; {remedy}", path.display())));
+    }
+    Ok(key.sign(unsigned.message()).to_bytes())
+}
+
+/// Prints one co-signer's signature of a prepared file.
+pub(super) fn print_signature(file: &Path, keys: &[PathBuf], output: OutputArgs) -> Result<(), CliError> {
+    let [key] = keys else {
+        return Err(CliError::failed("a signature has one key; run the command once for each --key"));
+    };
+    let signature = hex::encode(sign_with(&require_prepared(file)?, key)?);
+    output.print(&json!({"signature": signature}), |_| signature)
 }
 
 impl ShowArgs {
@@ -130,18 +134,21 @@ impl ShowArgs {
 
 impl AttachArgs {
     pub(super) fn run(self) -> Result<(), CliError> {
-        let unsigned = read_prepared(&self.file)?.ok_or_else(|| {
-            CliError::Failed(format!("{} is not a file of `tx prepare` or `--prepare`", self.file.display()))
+        let unsigned = require_prepared(&self.file)?;
+        let read = self.signature.iter().map(|file| read_signature(file));
+        let signatures: Vec<_> =
+            read.chain(self.key.iter().map(|key| sign_with(&unsigned, key))).collect::<Result<_, _>>()?;
+        let signed = unsigned.attach_all(&signatures).map_err(|error @ WrongSignature(signer)| {
+            if signatures.len() >= unsigned.signers().len() {
+                return CliError::failed(error);
+            }
+            CliError::Failed(format!("the signature of {} is missing; add it with --signature", signer.to_bech32m()))
         })?;
-        let signed = match &self.signature {
-            Some(file) => unsigned.attach(read_signature(file)?),
-            None => unsigned.sign(&owner_key::read(&self.key.unwrap_or_default())?),
-        };
-        print_signed(&signed.map_err(CliError::failed)?, self.output)
+        print_signed(&signed, self.output)
     }
 }
 
-/// Reads a signature as OpenSSL, `pkcs11-tool`, a cloud KMS or Vault writes it.
+/// Reads a signature as `tx sign`, OpenSSL, `pkcs11-tool`, a cloud KMS or Vault writes it.
 pub(super) fn read_signature(path: &Path) -> Result<[u8; 64], CliError> {
     parse_signature(&files::read_bytes(path)?).ok_or_else(|| {
         CliError::Failed(format!(
@@ -154,6 +161,8 @@ pub(super) fn read_signature(path: &Path) -> Result<[u8; 64], CliError> {
 fn parse_signature(bytes: &[u8]) -> Option<[u8; 64]> {
     bytes.try_into().ok().or_else(|| {
         let text: String = text::decode(bytes).ok()?.split_whitespace().collect();
+        let document: Value = serde_json::from_str(&text).unwrap_or_default();
+        let text = document["signature"].as_str().unwrap_or(&text);
         // Vault puts `vault:v1:` before the signature.
         let text = text.rsplit(':').next()?;
         hexadecimal::parse(text).or_else(|| BASE64_STANDARD.decode(text).ok()?.try_into().ok())

@@ -2,6 +2,7 @@
 
 pub mod account;
 pub mod address;
+pub mod asset;
 mod authorize;
 pub mod backup;
 pub mod blocks;
@@ -15,6 +16,7 @@ mod files;
 pub mod genesis;
 pub mod init;
 pub mod keygen;
+pub mod keys;
 pub mod light;
 pub mod load;
 mod members;
@@ -29,9 +31,11 @@ pub mod replay;
 pub mod reset;
 pub mod run;
 pub mod signals;
+pub mod signing;
 pub mod submission;
 pub mod termination;
 pub mod transaction;
+pub mod transfer;
 pub mod validator;
 pub mod verify;
 mod voting;
@@ -83,6 +87,13 @@ Examples:
   # Send 250 base units and wait for finality
   bizra-node tx send --key owner.key --to ADDRESS --amount 250 --wait
 
+  # Pay in asset 1 from an account that needs two keys
+  bizra-node tx send --from ADDRESS --key a.key --key b.key --asset 1 --to ADDRESS --amount 250
+
+  # Apply several actions together or not at all
+  echo '[{\"kind\": \"Pay\", \"asset\": 1, \"recipient\": \"ADDRESS\", \"amount\": \"250\"}]' > payout.json
+  bizra-node tx send --key owner.key --actions payout.json
+
   # Show the receipt as JSON
   bizra-node tx get ID --output json
 
@@ -90,6 +101,19 @@ Examples:
   bizra-node tx prepare --from ADDRESS --to ADDRESS --amount 250 --out payment.bin
   bizra-node tx attach payment.bin --signature payment.sig > payment.hex
   bizra-node tx submit payment.hex";
+
+const ASSET_EXAMPLES: &str = "\
+Examples:
+  # Create a currency, issue 100.00 of it, and pay 2.50
+  bizra-node asset create EUR --decimals 2 --powers freeze,pause --key issuer.key
+  bizra-node asset mint 1 --to ADDRESS --amount 10000 --key issuer.key
+  bizra-node tx send --asset 1 --to ADDRESS --amount 250 --key holder.key";
+
+const KEYS_EXAMPLES: &str = "\
+Examples:
+  # Replace an account's key, and pay with the new one
+  bizra-node keys set NEW_PUBLIC_KEY --threshold 1 --from ACCOUNT --key old.key --key new.key
+  bizra-node tx send --from ACCOUNT --key new.key --to ADDRESS --amount 250";
 
 const EVENTS_EXAMPLES: &str = "\
 Examples:
@@ -171,6 +195,12 @@ pub enum Command {
     Tx(transaction::TransactionCommand),
     /// Show the balance and nonce of an account.
     Account(account::AccountCommand),
+    /// Show or replace the keys of an account.
+    #[command(subcommand, after_help = KEYS_EXAMPLES)]
+    Keys(Box<keys::KeysCommand>),
+    /// Create, manage or show issued assets.
+    #[command(subcommand, after_help = ASSET_EXAMPLES)]
+    Asset(Box<asset::AssetCommand>),
     /// List finalized blocks.
     Blocks(blocks::BlocksCommand),
     /// Print or follow the events of finalized blocks.
@@ -223,6 +253,8 @@ impl Command {
             Self::Genesis(command) => command.run(),
             Self::Tx(command) => command.run().await,
             Self::Account(command) => command.run().await,
+            Self::Keys(command) => command.run().await,
+            Self::Asset(command) => command.run().await,
             Self::Blocks(command) => command.run().await,
             Self::Events(command) => command.run().await,
             Self::Stake(command) => command.run().await,

@@ -1,6 +1,7 @@
 //! `proof`: fetches and checks the proof that a transaction was executed. The verifier trusts only a header.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use bizra_simplex::types::Digest;
 use clap::{Args, Subcommand};
@@ -118,7 +119,16 @@ impl ProofCommand {
             }
             ProofAction::Export(GetArgs { id, node, .. }) => {
                 let id = transaction_id(&id)?;
-                output::json(&node.connect().await?.export_receipt(id).await?)
+                let client = node.connect().await?;
+                let receipt = client.export_receipt(id).await?;
+                if let Some(action) =
+                    client.receipt(id, Duration::ZERO).await.ok().and_then(|found| found.failed_action)
+                {
+                    output::progress(format_args!(
+                        "note: action {action} failed; the receipt proves the failure and its reason, but not the action"
+                    ));
+                }
+                output::json(&receipt)
             }
             ProofAction::Validators(arguments) => arguments.run().await,
             ProofAction::Links(arguments) => arguments.run().await,

@@ -4,22 +4,23 @@
 //! nonce and waits until its transaction is final, so that the next command can read its nonce from the chain. It
 //! follows the retry rule: it resends the same bytes, and moves to another nonce only if several nodes agree.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use bizra_client::{Agreement, Client, ClientError, Outcome, random_expiry};
+use bizra_client::{Agreement, Client, ClientError, Outcome, SigningContext, random_expiry};
 use bizra_ledger::retry::Claim;
 use bizra_proto::v1;
-use bizra_transaction::{AnyAction, Terms, TransactionId, UnsignedTransaction};
+use bizra_transaction::{Address, AnyAction, Instruction, Terms, TransactionId};
 use bytes::Bytes;
 use clap::Args;
 
 use super::client::NodeArgs;
 use super::output::OutputArgs;
-use super::owner_key::{self, OwnerKey};
 use super::receipt::Receipt;
+use super::signing::{Keyring, SigningArgs, choose_signers};
 use super::termination::CliError;
-use super::{address, external};
+use super::transfer::check_recipients;
+use super::{address, description, files};
 use crate::mempool::Rejection;
 use crate::state::Failure;
 
@@ -34,9 +35,9 @@ pub struct SubmissionArgs {
     /// Fee, in base units.
     #[arg(long, default_value_t = 0)]
     pub fee: u64,
-    /// Key file of the sender.
-    #[arg(long, value_name = "FILE", default_value = "owner.key")]
-    pub key: PathBuf,
+    /// The sender and its keys.
+    #[command(flatten)]
+    pub signing: SigningArgs,
     /// Nonce of the sender. By default, it is read from the chain. Only one transaction can be executed for each nonce.
     #[arg(long)]
     pub nonce: Option<u64>,
@@ -49,9 +50,9 @@ pub struct SubmissionArgs {
     /// Write the bytes to sign to this file, instead of signing and submitting. Continue with `tx attach`.
     #[arg(long, value_name = "FILE", requires = "from", conflicts_with_all = ["key", "wait"])]
     pub prepare: Option<PathBuf>,
-    /// Address of the sender, for --prepare.
-    #[arg(long, value_name = "ADDRESS", requires = "prepare")]
-    pub from: Option<String>,
+    /// Public key that will sign the prepared file. Repeat it for every signer. Needed if an account has spare keys.
+    #[arg(long, value_name = "PUBLIC_KEY", requires = "prepare", conflicts_with_all = ["key", "wait"])]
+    pub signer: Vec<Address>,
     /// The node to submit to.
     #[command(flatten)]
     pub node: NodeArgs,
@@ -91,7 +92,12 @@ impl Signed {
         } else {
             format!("To retry transaction {id}, {retry}, so that it cannot be executed twice")
         };
-        CliError::Failed(format!("{rejection}: {message}. {advice}"))
+        let keys = if rejection == "Unauthorized" {
+            "Name the account with --from, and sign with enough of the keys that `keys show` lists. "
+        } else {
+            ""
+        };
+        CliError::Failed(format!("{rejection}: {message}. {keys}{advice}"))
     }
 
     /// Submits the transaction, and returns its rejection if there is one.
@@ -125,32 +131,44 @@ fn lost_its_nonce(outcome: &Outcome) -> bool {
 impl SubmissionArgs {
     /// Signs and submits a transaction, and prints the result.
     pub(super) async fn submit(self, action: &AnyAction<'_>) -> Result<(), CliError> {
-        self.submit_after(action, async |_| ()).await
+        self.submit_with(&|_| Ok(action.clone()), None).await
     }
 
-    /// Like [`Self::submit`], and calls `check` with the connection first.
-    pub(super) async fn submit_after(
+    /// Submits one action, which `instruction` builds for the sender.
+    pub(super) async fn perform(
         self,
-        action: &AnyAction<'_>,
-        check: impl AsyncFnOnce(&Client),
+        instruction: &(dyn Fn(Address) -> Instruction + Sync),
+        memo: &str,
     ) -> Result<(), CliError> {
-        if let Some((file, sender)) = self.prepare.as_ref().zip(self.from.as_ref()) {
-            let (sender, client) = (address::parse(sender)?, self.node.connect().await?);
-            check(&client).await;
-            let terms = external::terms(&client, sender, (self.nonce, self.fee, self.expiry_blocks)).await?;
-            return external::prepare(sender, &terms, action, file, self.output);
+        let action =
+            |sender| AnyAction::Atomic { actions: vec![instruction(sender).by(sender)], memo: memo.as_bytes() };
+        self.submit_with(&|sender| check_recipients(action(sender)), None).await
+    }
+
+    /// Submits the action that `build` returns for the sender. Warns first if `recipient` looks mistyped.
+    pub(super) async fn submit_with<'a>(
+        self,
+        build: &(dyn Fn(Address) -> Result<AnyAction<'a>, CliError> + Sync),
+        recipient: Option<&str>,
+    ) -> Result<(), CliError> {
+        let connect = async {
+            let client = self.node.connect().await?;
+            address::warn_about_recipient(recipient, Some(&client)).await;
+            Ok::<_, CliError>(client)
+        };
+        if let Some((file, sender)) = self.prepare.as_ref().zip(self.signing.from.as_ref()) {
+            let sender = address::parse(sender)?;
+            return self.write_prepared(sender, &build(sender)?, &connect.await?, file).await;
         }
-        let owner = OwnerKey::open(&self.key)?;
-        let client = self.node.connect().await?;
-        check(&client).await;
+        let keys = self.signing.open()?;
+        let (action, client) = (build(keys.sender)?, connect.await?);
         if self.nonce.is_none() {
-            owner.lock().await?;
+            keys.lock().await?;
         }
         let start = Instant::now();
         let receipt = loop {
-            let terms = self.terms(&client, &owner).await?;
-            let unsigned = UnsignedTransaction::new(owner_key::address(&owner.key), &terms, action);
-            let bytes = unsigned.map_err(CliError::failed)?.sign(&owner.key).map_err(CliError::failed)?;
+            let context = self.context(&client, &keys).await?;
+            let (terms, bytes) = (context.terms, keys.sign(&context, &action).map_err(CliError::failed)?);
             let signed = Signed::new(bytes, format!("use `--nonce {}`", terms.nonce));
             let outcome = match self.admit(&client, &signed, terms.nonce).await? {
                 Some(rejection) => Outcome::Rejected(rejection),
@@ -176,23 +194,41 @@ impl SubmissionArgs {
                 Outcome::Finalized(receipt) => break receipt,
             }
         };
-        owner.note_height(receipt.height);
-        // Without `--wait`, scripts expect `Admitted` as the only success status.
-        let is_shown = self.wait.is_some() || receipt.failure.is_some();
-        if is_shown { receipt.into() } else { Receipt::admitted(&receipt.id) }.print(self.output)
+        keys.note_height(receipt.height);
+        // Without `--wait`, scripts expect `Admitted` as the only success status of the kinds of format 1.
+        let is_shown = self.wait.is_some() || receipt.failure.is_some() || matches!(action, AnyAction::Atomic { .. });
+        if is_shown { Receipt::finalized(receipt, &client).await } else { Receipt::admitted(&receipt.id) }
+            .print(self.output)
     }
 
-    async fn terms(&self, client: &Client, owner: &OwnerKey) -> Result<Terms, CliError> {
+    /// Writes the bytes to sign, and describes them.
+    async fn write_prepared(
+        &self,
+        sender: Address,
+        action: &AnyAction<'_>,
+        client: &Client,
+        file: &Path,
+    ) -> Result<(), CliError> {
+        let mut context = client.context(sender, self.expiry_blocks).await?;
+        context.terms = Terms { nonce: self.nonce.unwrap_or(context.terms.nonce), fee: self.fee, ..context.terms };
+        let signers = choose_signers(client, sender, action, &self.signer).await?;
+        let unsigned = context.prepare(sender, &signers, action).map_err(CliError::failed)?;
+        files::create(file, unsigned.message())?;
+        description::print(&unsigned.decode().map_err(CliError::failed)?, Vec::new(), self.output)
+    }
+
+    async fn context(&self, client: &Client, keys: &Keyring) -> Result<SigningContext, CliError> {
         let chain = client.chain().await?;
         let (nonce, expiry_blocks) = if let Some(nonce) = self.nonce {
             (nonce, self.expiry_blocks)
         } else {
-            let account = client.recent_account(owner_key::address(&owner.key), owner.noted_height()).await?;
+            let account = client.recent_account(keys.sender, keys.noted_height()).await?;
             // Older nodes do not report `next_nonce`.
             (account.next_nonce.max(account.nonce), random_expiry(self.expiry_blocks).map_err(CliError::failed)?)
         };
         let expiry_height = chain.finalized_height.saturating_add(expiry_blocks);
-        Ok(Terms { chain: Client::chain_id(&chain)?, nonce, fee: self.fee, expiry_height })
+        let terms = Terms { chain: Client::chain_id(&chain)?, nonce, fee: self.fee, expiry_height };
+        Ok(SigningContext { terms, genesis_hash: Client::genesis_hash(&chain) })
     }
 
     /// Submits the transaction, and returns its rejection. A nonce that this command chose waits for a pending rival.
@@ -216,15 +252,13 @@ mod lying_node_tests;
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use std::path::Path;
-
     use bizra_proto::ceremony::GenesisAccount;
-    use bizra_transaction::{Address, ChainId, Transfer};
+    use bizra_transaction::{ChainId, Transfer};
     use futures::future::join_all;
 
     use super::*;
     use crate::api::testing::OneNode;
-    use crate::cli::CommandLine;
+    use crate::cli::{CommandLine, owner_key};
 
     /// Starts a node and returns it with the key file of an account that has a balance of 100.
     pub(super) async fn node_and_key(folder: &Path) -> (OneNode, PathBuf) {

@@ -3,19 +3,22 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bizra_client::Outcome;
-use bizra_transaction::{AnyAction, ChainId, Terms, TransactionId, UnsignedTransaction};
+use bizra_client::{Outcome, SignerError, SigningContext};
+use bizra_transaction::{ChainId, Terms, TransactionId};
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 
 use super::client::NodeArgs;
-use super::external::{AttachArgs, PrepareArgs, ShowArgs};
+use super::external::{AttachArgs, PrepareArgs, ShowArgs, print_signature};
 use super::output::OutputArgs;
 use super::receipt::Receipt;
+use super::signing::SigningArgs;
 use super::submission::{Signed, SubmissionArgs};
 use super::termination::CliError;
-use super::{address, files, owner_key};
+use super::transfer::TransferArgs;
+use super::{address, files};
+use crate::configuration::LoadedGenesis;
 use crate::hexadecimal;
 
 /// Send, sign or show a transaction.
@@ -29,15 +32,16 @@ pub struct TransactionCommand {
 /// Subcommands of `tx`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum TransactionAction {
-    /// Sign a transfer and submit it.
+    /// Sign a payment or a file of actions, and submit it.
     Send(SendArgs),
-    /// Sign a transfer offline and print it in the form that `POST /v1/transactions` accepts.
+    /// Sign a transaction offline and print it in the form that `POST /v1/transactions` accepts, or print a co-signer's
+    /// signature of a prepared file.
     Sign(SignArgs),
-    /// Write the bytes to sign for a transfer whose key is in an HSM, a KMS or an offline machine.
+    /// Write the bytes to sign for co-signers, or for a key in an HSM, a KMS or an offline machine.
     Prepare(PrepareArgs),
     /// Show what a prepared or signed transaction does, without a node.
     Show(ShowArgs),
-    /// Check a signature of a prepared transaction, and print the signed transaction as `tx sign` does.
+    /// Check the signatures of a prepared transaction, and print the signed transaction as `tx sign` does.
     Attach(AttachArgs),
     /// Submit a signed transaction and wait for its receipt. Repeating this command never pays twice.
     Submit(SubmitArgs),
@@ -45,41 +49,35 @@ pub enum TransactionAction {
     Get(GetArgs),
 }
 
-/// The transfer.
-#[derive(Args, Clone, Debug)]
-pub struct TransferArgs {
-    /// Address of the recipient: `bizra1…`, or 64 hex digits.
-    #[arg(long, value_name = "ADDRESS")]
-    pub to: String,
-    /// Amount, in base units.
-    #[arg(long)]
-    pub amount: u64,
-    /// Text attached to the transfer, at most 512 bytes.
-    #[arg(long, default_value = "")]
-    pub memo: String,
-}
-
 /// Arguments of `tx sign`.
 #[derive(Args, Clone, Debug)]
 pub struct SignArgs {
+    /// A prepared transaction. Only its signature is printed, for `tx attach`.
+    #[arg(group = "content")]
+    #[arg(conflicts_with_all = ["amount", "asset", "memo", "chain_id", "nonce", "expiry_height", "fee", "from", "genesis"])]
+    pub file: Option<PathBuf>,
     /// The transfer.
     #[command(flatten)]
     pub transfer: TransferArgs,
     /// Chain ID, as returned in `chainId` by `/v1/chain`.
-    #[arg(long, value_name = "NAME")]
-    pub chain_id: String,
+    #[arg(long, value_name = "NAME", required_unless_present_any = ["file", "genesis"])]
+    pub chain_id: Option<String>,
+    /// Genesis file of the chain, in place of --chain-id. Needed for assets, actions and accounts with changed keys.
+    #[arg(long, value_name = "FILE", conflicts_with = "chain_id")]
+    pub genesis: Option<PathBuf>,
     /// Nonce of the transaction. Use `nextNonce` of the sender's account.
-    #[arg(long)]
-    pub nonce: u64,
-    /// Last height at which the transaction may be executed, at most 100,000 above the current height.
-    #[arg(long, value_name = "HEIGHT")]
-    pub expiry_height: u64,
+    #[arg(long, required_unless_present = "file")]
+    pub nonce: Option<u64>,
+    /// Last height at which the transaction may be executed. A payment of the coin that only the original key signs
+    /// allows at most 100,000 above the current height.
+    #[arg(long, value_name = "HEIGHT", required_unless_present = "file")]
+    pub expiry_height: Option<u64>,
     /// Fee, in base units.
     #[arg(long, default_value_t = 0)]
     pub fee: u64,
-    /// Key file of the sender.
-    #[arg(long, value_name = "FILE", default_value = "owner.key")]
-    pub key: PathBuf,
+    /// The sender and its keys.
+    #[command(flatten)]
+    pub signing: SigningArgs,
     /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
@@ -138,7 +136,7 @@ impl TransactionCommand {
     /// Runs the command.
     pub async fn run(self) -> Result<(), CliError> {
         match self.action {
-            TransactionAction::Send(arguments) => arguments.run().await,
+            TransactionAction::Send(SendArgs { transfer, submission }) => transfer.submit(submission).await,
             TransactionAction::Sign(arguments) => arguments.run().await,
             TransactionAction::Prepare(arguments) => arguments.run().await,
             TransactionAction::Show(arguments) => arguments.run(),
@@ -149,35 +147,25 @@ impl TransactionCommand {
     }
 }
 
-impl TransferArgs {
-    pub(super) fn action(&self) -> Result<AnyAction<'_>, CliError> {
-        Ok(AnyAction::Transfer {
-            recipient: address::parse(&self.to)?,
-            amount: self.amount,
-            memo: self.memo.as_bytes(),
-        })
-    }
-}
-
-impl SendArgs {
-    async fn run(self) -> Result<(), CliError> {
-        let Self { transfer, submission } = self;
-        let action = transfer.action()?;
-        submission
-            .submit_after(&action, async |client| address::warn_about_recipient(&transfer.to, Some(client)).await)
-            .await
-    }
-}
-
 impl SignArgs {
     async fn run(self) -> Result<(), CliError> {
-        let Self { nonce, fee, expiry_height, .. } = self;
-        let chain = ChainId::new(&self.chain_id)
-            .ok_or_else(|| CliError::Failed(format!("{:?} is not a valid chain ID", self.chain_id)))?;
-        let (key, terms) = (owner_key::read(&self.key)?, Terms { chain, nonce, fee, expiry_height });
-        let unsigned = UnsignedTransaction::new(owner_key::address(&key), &terms, &self.transfer.action()?);
-        address::warn_about_recipient(&self.transfer.to, None).await;
-        print_signed(&unsigned.map_err(CliError::failed)?.sign(&key).map_err(CliError::failed)?, self.output)
+        let Some((nonce, expiry_height)) = self.nonce.zip(self.expiry_height) else {
+            return print_signature(&self.file.unwrap_or_default(), &self.signing.key, self.output);
+        };
+        let (name, genesis_hash) =
+            match self.genesis.as_deref().map(LoadedGenesis::load).transpose().map_err(CliError::failed)? {
+                Some(loaded) => (loaded.genesis.chain_id, Some(loaded.hash)),
+                None => (self.chain_id.unwrap_or_default(), None),
+            };
+        let chain = ChainId::new(&name).ok_or_else(|| CliError::Failed(format!("{name:?} is not a valid chain ID")))?;
+        let context = SigningContext { terms: Terms { chain, nonce, fee: self.fee, expiry_height }, genesis_hash };
+        let keys = self.signing.open()?;
+        let signed = keys.sign(&context, &self.transfer.action(keys.sender)?).map_err(|error| match error {
+            SignerError::NoGenesisHash => CliError::Failed(format!("{error}; use --genesis instead of --chain-id")),
+            _ => CliError::failed(error),
+        })?;
+        address::warn_about_recipient(self.transfer.to.as_deref(), None).await;
+        print_signed(&signed, self.output)
     }
 }
 
@@ -190,7 +178,7 @@ impl SubmitArgs {
             None => signed.outcome(&client, Duration::from_secs(self.wait), self.output).await?,
         };
         match outcome {
-            Outcome::Finalized(receipt) => Receipt::from(receipt).print(self.output),
+            Outcome::Finalized(receipt) => Receipt::finalized(receipt, &client).await.print(self.output),
             Outcome::Rejected(rejection) => Err(signed.rejected(&rejection)),
         }
     }
@@ -199,7 +187,8 @@ impl SubmitArgs {
 impl GetArgs {
     async fn run(self) -> Result<(), CliError> {
         let (id, wait) = (transaction_id(&self.id)?, Duration::from_secs(self.wait.unwrap_or(0)));
-        Receipt::from(self.node.connect().await?.receipt(id, wait).await?).print(self.output)
+        let client = self.node.connect().await?;
+        Receipt::finalized(client.receipt(id, wait).await?, &client).await.print(self.output)
     }
 }
 

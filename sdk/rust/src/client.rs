@@ -35,6 +35,8 @@ pub struct Receipt {
     pub index: u32,
     /// Why it failed, or `None` if it was applied.
     pub failure: Option<String>,
+    /// Index, from 0, of the action at which an atomic transaction failed. An offline receipt does not have it.
+    pub failed_action: Option<u32>,
     /// The signed transaction. Empty if the node does not store it.
     pub transaction: Bytes,
 }
@@ -131,10 +133,10 @@ impl Client {
                 found => found?,
             };
             let receipt = found.receipt.filter(|receipt| receipt.transaction_id == id.0);
-            let v1::Receipt { height, index, failure, .. } =
+            let v1::Receipt { height, index, failure, failed_action, .. } =
                 receipt.ok_or_else(|| ClientError::InvalidResponse(format!("a receipt that is not for {id}")))?;
             let failure = Some(failure).filter(|failure| !failure.is_empty());
-            return Ok(Receipt { id, height, index, failure, transaction: found.transaction.into() });
+            return Ok(Receipt { id, height, index, failure, failed_action, transaction: found.transaction.into() });
         }
     }
 

@@ -44,6 +44,14 @@ impl Client {
         Ok(self.submit(vec![transaction.clone()]).await?.pop().filter(|admission| !admission.rejection.is_empty()))
     }
 
+    /// Submits a transaction and waits for its [outcome](Self::outcome). To retry, pass the same bytes again.
+    pub async fn execute(&self, transaction: &Bytes, timeout: Duration) -> Result<Outcome, ClientError> {
+        match self.submit_one(transaction).await? {
+            Some(rejection) => Ok(Outcome::Rejected(rejection)),
+            None => self.outcome(transaction, timeout).await,
+        }
+    }
+
     /// Resends an admitted transaction until the node has a receipt, or claims that it will never have one. After an
     /// error, such as the timeout, the transaction may still be applied.
     pub async fn outcome(&self, transaction: &Bytes, timeout: Duration) -> Result<Outcome, ClientError> {

@@ -1,5 +1,5 @@
 //! A client of a BIZRA network, over gRPC. [`Wallet`] makes payments exactly once, [`Client`] queries a node and follows
-//! its events, and [`OfflineReceipt`] proves a transaction without a node.
+//! its events, [`Atomic`] combines actions, and [`OfflineReceipt`] proves a transaction without a node.
 //!
 //! ```no_run
 //! use bizra_client::{Client, Payment, Signer, Wallet, WalletOptions};
@@ -13,6 +13,9 @@
 //! # }
 //! ```
 
+mod action_json;
+mod assets;
+mod atomic;
 mod client;
 mod connection;
 mod delivery;
@@ -22,8 +25,15 @@ mod receipt;
 mod signer;
 mod wallet;
 
+pub use action_json::{action_from_json, action_to_json};
+pub use assets::AtHeight;
+pub use atomic::{Atomic, SigningContext, payment_action};
+pub use bizra_ledger::{Asset, Holding};
 pub use bizra_proto::v1;
-pub use bizra_transaction::{Address, TransactionId};
+pub use bizra_transaction::{
+    Address, AssetCode, AssetDefinition, AssetId, Instruction, KeyList, PartyAction, Powers, Roles, TransactionId,
+    UnsignedTransaction,
+};
 pub use client::{Client, MIN_HEIGHT, Receipt};
 pub use connection::{Credentials, Remote, endpoint, node_url};
 pub use delivery::{Agreement, Outcome, random_expiry};

@@ -1,4 +1,4 @@
-//! Signers: an account's address, and a function that signs for it.
+//! Signers: a public key, and a function that signs for it.
 
 use std::error::Error;
 use std::fmt;
@@ -7,10 +7,12 @@ use std::sync::Arc;
 
 use bizra_proto::ceremony::decode_hex;
 use bizra_proto::text;
-use bizra_transaction::{Address, AnyAction, DecodeError, Terms, UnsignedTransaction, WrongSignature};
+use bizra_transaction::{
+    Address, AnyAction, DecodeError, InvalidTransaction, Terms, UnsignedTransaction, WrongSignature,
+};
 use bytes::Bytes;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
-use futures::future::{BoxFuture, FutureExt as _, ready};
+use futures::future::{BoxFuture, FutureExt as _, ready, try_join_all};
 use zeroize::Zeroizing;
 
 type Signed = Result<[u8; 64], Box<dyn Error + Send + Sync>>;
@@ -24,6 +26,12 @@ pub enum SignerError {
     /// The transaction is invalid.
     #[error(transparent)]
     Transaction(#[from] DecodeError),
+    /// The transaction breaks a rule of format 2.
+    #[error(transparent)]
+    Invalid(#[from] InvalidTransaction),
+    /// The transaction needs format 2, and the context has no genesis hash.
+    #[error("a transaction with assets, several actions or changed keys needs the chain's genesis hash")]
+    NoGenesisHash,
     /// The signing function failed.
     #[error("the signer failed: {0}")]
     Failed(Box<dyn Error + Send + Sync>),
@@ -32,7 +40,7 @@ pub enum SignerError {
     WrongSignature(#[from] WrongSignature),
 }
 
-/// Signs an account's transactions.
+/// Signs with one key.
 #[derive(Clone)]
 pub struct Signer {
     address: Address,
@@ -56,16 +64,22 @@ impl Signer {
         key.map(Self::from).map_err(|error| SignerError::Key(format!("{}: {error}", path.display())))
     }
 
-    /// The account.
+    /// The public key. It is also the address of the account whose first key it is.
     pub fn address(&self) -> Address {
         self.address
     }
 
     /// Signs a transaction, and checks the signature.
     pub async fn sign(&self, terms: &Terms, action: &AnyAction<'_>) -> Result<Bytes, SignerError> {
-        let unsigned = UnsignedTransaction::new(self.address, terms, action)?;
-        let signature = (self.sign)(unsigned.message().to_vec()).await.map_err(SignerError::Failed)?;
-        Ok(unsigned.attach(signature)?)
+        Self::sign_all(std::slice::from_ref(self), &UnsignedTransaction::new(self.address, terms, action)?).await
+    }
+
+    /// Asks the signers that the transaction lists, all at once, and checks their signatures.
+    pub async fn sign_all(signers: &[Self], unsigned: &UnsignedTransaction) -> Result<Bytes, SignerError> {
+        let find = |key: &Address| signers.iter().find(|signer| signer.address == *key).ok_or(WrongSignature(*key));
+        let listed = unsigned.signers().iter().map(find).collect::<Result<Vec<_>, _>>()?;
+        let requests: Vec<_> = listed.iter().map(|signer| (signer.sign)(unsigned.message().to_vec())).collect();
+        Ok(unsigned.attach_all(&try_join_all(requests).await.map_err(SignerError::Failed)?)?)
     }
 }
 

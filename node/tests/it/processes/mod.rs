@@ -1,6 +1,7 @@
 //! Devnets of real processes with real disks.
 
 mod admission;
+mod assets;
 mod backup;
 mod copied;
 mod fence;

@@ -3,9 +3,12 @@
 use std::time::Duration;
 
 use bizra_client::{
-    Address, Client, FileJournal, Journal as _, JournalEntry, PayError, Payment, Signer, Wallet, WalletOptions, v1,
+    Address, Atomic, Client, FileJournal, Journal as _, JournalEntry, Outcome, PayError, Payment, Signer, Wallet,
+    WalletOptions, v1,
 };
-use bizra_transaction::{AnyAction, ChainId, Terms};
+use bizra_transaction::{
+    AnyAction, AssetCode, AssetDefinition, AssetId, ChainId, Instruction, KeyList, Powers, Roles, Terms,
+};
 use ed25519_zebra::SigningKey;
 use futures::future::join_all;
 
@@ -43,7 +46,7 @@ impl Setup {
                 .append(&[JournalEntry { id: id.to_owned(), transaction: hex::encode(bytes.unwrap()), cancels: None }])
                 .unwrap();
         }
-        let options = WalletOptions { journal: Some(Box::new(journal)), trust_node };
+        let options = WalletOptions { journal: Some(Box::new(journal)), trust_node, ..WalletOptions::default() };
         Wallet::open(self.client.clone(), self.signer.clone(), options).await.unwrap()
     }
 
@@ -112,5 +115,52 @@ async fn a_payment_and_a_subscription_continue_after_the_node_restarts() {
     wallet.pay(setup.payment("third", 3)).await.unwrap();
     for amount in [2, 3] {
         assert_eq!(events.next().await.unwrap().unwrap().amount, Some(amount));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_journal_of_asset_and_coin_payments_survives_a_key_rotation() {
+    let setup = Setup::new().await;
+    let (client, account, asset) = (&setup.client, setup.signer.address(), AssetId(1));
+    let keys = [3, 4, 5].map(|seed| Signer::from(SigningKey::from([seed; 32])));
+    let perform = async |instruction: Instruction, co_signers: &[Signer]| {
+        let signers = [std::slice::from_ref(&setup.signer), co_signers].concat();
+        let context = client.context(account, 9_000).await.unwrap();
+        let signed = Atomic::new(account, [instruction.by(account)]).sign(&context, &signers).await.unwrap();
+        let outcome = client.execute(&signed, Duration::from_mins(1)).await.unwrap();
+        assert!(matches!(&outcome, Outcome::Finalized(receipt) if receipt.failure.is_none()), "{outcome:?}");
+    };
+    let (code, powers, roles) = (AssetCode::new("EUR").unwrap(), Powers::default(), Roles::all(account));
+    perform(Instruction::CreateAsset(AssetDefinition { code, decimals: 2, cap: 1 << 60, powers, roles }), &[]).await;
+    perform(Instruction::Mint { asset, recipient: account, amount: 1 << 60 }, &[]).await;
+    let in_asset = |id, amount| Payment { asset, ..setup.payment(id, amount) };
+
+    let old = setup.wallet("journal", false, &[]).await;
+    // The amount exceeds the account's balance of the coin.
+    let before = old.pay(in_asset("before", 1 << 59)).await.unwrap();
+    perform(Instruction::SetKeys(KeyList::new(2, keys.iter().map(Signer::address).collect()).unwrap()), &keys).await;
+    for payment in [setup.payment("coin", 1), in_asset("revoked", 10)] {
+        assert!(
+            matches!(old.pay(payment).await, Err(PayError::OutcomeUnknown { cause, .. }) if cause.contains("keys"))
+        );
+    }
+
+    for (from, to) in [("journal", "rotated"), ("rotated", "restarted")] {
+        std::fs::copy(setup.devnet.path(from), setup.devnet.path(to)).unwrap();
+        let options = WalletOptions {
+            journal: Some(Box::new(FileJournal::open(setup.devnet.path(to)).unwrap())),
+            account: Some(account),
+            co_signers: vec![keys[2].clone()],
+            trust_node: true,
+        };
+        let wallet = Wallet::open(client.clone(), keys[0].clone(), options).await.unwrap();
+        assert_eq!(wallet.pay(in_asset("before", 1 << 59)).await.unwrap(), before);
+        for payment in [in_asset("revoked", 10), setup.payment("coin", 1), in_asset("after", 100)] {
+            wallet.pay(payment).await.unwrap();
+        }
+        assert!(matches!(wallet.pay(setup.payment("after", 100)).await, Err(PayError::IdInUse(_))));
+        assert_eq!(reason(wallet.pay(in_asset("too much", 1 << 60)).await), "InsufficientBalance");
+        let held = client.holding(asset, setup.to, None).await.unwrap().value.balance;
+        assert_eq!((held, setup.received().await), ((1 << 59) + 110, 1));
     }
 }

@@ -110,13 +110,15 @@ impl OfflineReceipt {
         }
         let genesis_hash = decode_hex(&self.genesis_hash).ok_or_else(|| malformed("genesisHash is not a hash"))?;
         let transaction = lowercase_hex(&self.transaction).ok_or_else(|| malformed("transaction is not hex"))?;
-        let chain = AnyTransaction::decode_any(&transaction).map_err(malformed)?.terms.chain;
+        let decoded = AnyTransaction::decode_any(&transaction).map_err(malformed)?;
         let headers = lowercase_hex(&self.headers).ok_or_else(|| malformed("headers is not hex"))?;
         let Headers { blocks, finalization } = Headers::decode(headers.into()).map_err(malformed)?;
         let (first, last) = blocks.first().zip(blocks.last()).ok_or_else(|| malformed("it has no header"))?;
         let signers = self.signers(&finalization).ok_or_else(|| malformed("signers does not match the signatures"))?;
 
-        if (genesis_hash, chain) != (trusted.genesis_hash.0, trusted.chain) {
+        if (genesis_hash, decoded.terms.chain) != (trusted.genesis_hash.0, trusted.chain)
+            || decoded.envelope.as_ref().is_some_and(|envelope| envelope.genesis_hash != trusted.genesis_hash)
+        {
             return Err(ReceiptError::WrongChain);
         }
         let (id, proof) = (TransactionId::of(&transaction), &self.proof);
@@ -128,12 +130,16 @@ impl OfflineReceipt {
             proof.verify(first.checkpoint.receipts)
         };
         let failure = failure.map_err(ReceiptError::InvalidProof)?.map(|failure| failure.reason().to_owned());
+        // In format 2 the ID, and therefore the proof, does not cover the signatures.
+        if decoded.envelope.is_some() && !decoded.has_valid_signatures() {
+            return Err(ReceiptError::InvalidSignature);
+        }
         if !blocks.windows(2).all(|pair| pair[1].parent == pair[0].digest()) || !finalizes(&finalization, last) {
             return Err(ReceiptError::InvalidHeaders);
         }
         trusted.clone().follow(links, last.epoch)?.check_certificate(&finalization, &signers)?;
         let (height, index) = (proof.height, proof.index);
-        let receipt = Receipt { id, height, index, failure, transaction: transaction.into() };
+        let receipt = Receipt { id, height, index, failure, failed_action: None, transaction: transaction.into() };
         Ok(VerifiedReceipt { receipt, epoch: last.epoch.0 })
     }
 

@@ -67,7 +67,14 @@ impl InclusionProof {
             0 => None,
             code => Some(Failure::from_number(code).ok_or_else(malformed("outcome"))?),
         };
-        let receipt = Receipt { id, height: self.height, index: self.index, failure, trace: TraceId::default() };
+        let receipt = Receipt {
+            id,
+            height: self.height,
+            index: self.index,
+            failure,
+            failed_action: None,
+            trace: TraceId::default(),
+        };
         let climb =
             |leaf, path: &[String]| merkle::climb(leaf, self.index.into(), self.transactions.into(), &digests(path)?);
         let transactions_root =

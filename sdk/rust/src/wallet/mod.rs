@@ -9,7 +9,7 @@ mod worker;
 
 use std::time::Duration;
 
-use bizra_transaction::Address;
+use bizra_transaction::{Address, AssetId};
 use tokio::sync::{mpsc, oneshot};
 
 pub use journal::{FileJournal, Journal, JournalEntry};
@@ -24,11 +24,13 @@ use worker::{Request, Worker};
 pub struct Payment {
     /// The recipient.
     pub to: Address,
+    /// The coin or an issued asset.
+    pub asset: AssetId,
     /// In base units.
     pub amount: u64,
     /// At most 512 bytes, visible to everyone.
     pub memo: Vec<u8>,
-    /// In base units. Defaults to the chain's minimum.
+    /// In base units of the coin. Defaults to the chain's minimum.
     pub fee: Option<u64>,
     /// The application's name for the payment. A wallet never pays twice for one ID.
     pub id: Option<String>,
@@ -37,9 +39,9 @@ pub struct Payment {
 }
 
 impl Payment {
-    /// A payment without a memo or an ID.
+    /// A payment of the coin, without a memo or an ID.
     pub fn new(to: Address, amount: u64) -> Self {
-        Self { to, amount, memo: Vec::new(), fee: None, id: None, timeout: None }
+        Self { to, asset: AssetId::COIN, amount, memo: Vec::new(), fee: None, id: None, timeout: None }
     }
 }
 
@@ -62,7 +64,7 @@ pub enum PayError {
         /// What happened.
         cause: String,
     },
-    /// The ID belongs to a payment with another recipient, amount or memo.
+    /// The ID belongs to a payment with another recipient, asset, amount or memo.
     #[error("the ID {0:?} belongs to a different payment; use a new ID")]
     IdInUse(String),
     /// The wallet could not read its journal.
@@ -91,9 +93,13 @@ pub struct WalletOptions {
     /// Signs a payment with a new nonce if the node states that another transaction used its nonce. Set this only for a
     /// node that you operate, because a lying node could then make you pay twice.
     pub trust_node: bool,
+    /// The account that pays, if it has changed its keys. Defaults to the signer's address.
+    pub account: Option<Address>,
+    /// Further keys that sign every payment, for an account with a threshold above 1.
+    pub co_signers: Vec<Signer>,
 }
 
-/// Makes the payments of one account. Use one wallet for each key; clones share it.
+/// Makes the payments of one account. Use one wallet for each account; clones share it.
 #[derive(Clone, Debug)]
 pub struct Wallet {
     requests: mpsc::UnboundedSender<Request>,

@@ -23,6 +23,8 @@ pub(super) enum Step {
     Renew,
     /// The node will not admit the last version, for this reason.
     Blocked(String),
+    /// The signers of the last version may not act for the account. That can change, so it may still be applied.
+    Unauthorized,
     /// Another transaction used the nonce.
     Superseded,
     /// The nonce was used in a block that the node does not have.
@@ -45,6 +47,7 @@ pub(super) fn next(responses: &[Response], has_fixed_fee: bool) -> Step {
         Some(last) if TRANSIENT.contains(&last) || rejections.contains(&"NonceTooLow") => Step::Resend,
         Some("Expired" | "ExpiryTooFar") => Step::Renew,
         Some("FeeTooLow") if !has_fixed_fee => Step::Renew,
+        Some("Unauthorized") => Step::Unauthorized,
         Some(last) => Step::Blocked(last.to_owned()),
     }
 }
@@ -57,7 +60,9 @@ mod tests {
     fn a_payment_is_superseded_only_if_every_version_is() {
         let response =
             |text: &&str| if text.is_empty() { Response::Pending } else { Response::Rejected((*text).into()) };
-        let cases: [(&[&str], bool, Step); 9] = [
+        let cases: [(&[&str], bool, Step); 11] = [
+            (&["Unauthorized", "NonceTooLow"], false, Step::Resend),
+            (&["Expired", "Unauthorized"], false, Step::Unauthorized),
             (&["NonceTooLow", "NonceTooLow"], false, Step::Superseded),
             (&["", "NonceTooLow"], false, Step::Resend),
             (&["Busy", "NonceTooLow"], false, Step::Resend),

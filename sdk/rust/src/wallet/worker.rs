@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
-use bizra_transaction::{AnyAction, AnyTransaction, ChainId, Terms, TransactionId};
+use bizra_simplex::types::Digest;
+use bizra_transaction::{
+    Address, AnyAction, AnyTransaction, AssetId, ChainId, Instruction, PartyAction, Terms, TransactionId,
+};
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use tokio::sync::{mpsc, oneshot};
@@ -11,6 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::journal::{Journal, JournalEntry};
 use super::step::{self, Response, Step};
 use super::{PayError, Payment, WalletOptions};
+use crate::atomic::{SigningContext, payment_action};
 use crate::client::{Client, RETRY_PAUSE, Receipt, retry};
 use crate::delivery::{RESEND_INTERVAL, random_expiry};
 use crate::error::ClientError;
@@ -42,9 +46,33 @@ struct Record {
     versions: Vec<(Bytes, Option<String>)>,
 }
 
+impl Record {
+    /// True if the last version has exactly these signers.
+    fn is_signed_by(&self, keys: &[Address]) -> bool {
+        let last = self.versions.last().and_then(|(bytes, _)| AnyTransaction::decode_any(bytes).ok());
+        last.is_some_and(|transaction| transaction.signers() == keys)
+    }
+}
+
+/// Returns the payment, if the action is a single one by the sender.
+fn payment_of(sender: Address, action: &AnyAction<'_>) -> Option<Payment> {
+    let payment = match action {
+        AnyAction::Transfer { recipient, amount, .. } => Payment::new(*recipient, *amount),
+        AnyAction::Atomic { actions, .. } => match actions[..] {
+            [PartyAction { party, instruction: Instruction::Pay { asset, recipient, amount } }] if party == sender => {
+                Payment { asset, ..Payment::new(recipient, amount) }
+            }
+            _ => return None,
+        },
+        AnyAction::Operation(_) | AnyAction::Ballot(_) => return None,
+    };
+    Some(Payment { memo: action.memo().to_vec(), ..payment })
+}
+
 /// The chain and the account when they were last read.
 struct Snapshot {
     chain: ChainId,
+    genesis_hash: Option<Digest>,
     height: u64,
     minimum_fee: u64,
     balance: u64,
@@ -54,11 +82,12 @@ struct Snapshot {
 }
 
 impl Snapshot {
-    async fn read(client: &Client, signer: &Signer, min_height: u64) -> Result<Self, ClientError> {
-        let account = retry(|| client.recent_account(signer.address(), min_height)).await?;
+    async fn read(client: &Client, account: Address, min_height: u64) -> Result<Self, ClientError> {
+        let account = retry(|| client.recent_account(account, min_height)).await?;
         let chain = retry(|| client.chain()).await?;
         Ok(Self {
             chain: Client::chain_id(&chain)?,
+            genesis_hash: Client::genesis_hash(&chain),
             height: chain.finalized_height,
             minimum_fee: chain.policy.map_or(0, |policy| policy.minimum_fee),
             balance: account.balance,
@@ -71,7 +100,9 @@ impl Snapshot {
 
 pub(super) struct Worker {
     client: Client,
-    signer: Signer,
+    account: Address,
+    /// Distinct, and in ascending order of their keys, as in a transaction.
+    signers: Vec<Signer>,
     journal: Option<Box<dyn Journal>>,
     /// Entries that must reach the journal before the next round.
     unsaved: Vec<JournalEntry>,
@@ -88,12 +119,27 @@ pub(super) struct Worker {
 
 impl Worker {
     pub(super) async fn open(client: Client, signer: Signer, options: WalletOptions) -> Result<Self, PayError> {
-        let snapshot = Snapshot::read(&client, &signer, 0).await?;
-        let WalletOptions { journal, trust_node } = options;
+        let WalletOptions { journal, trust_node, account, co_signers: mut signers } = options;
+        let account = account.unwrap_or(signer.address());
+        signers.push(signer);
+        signers.sort_by_key(Signer::address);
+        signers.dedup_by_key(|signer| signer.address());
+        let snapshot = Snapshot::read(&client, account, 0).await?;
         let (unsaved, records, open) = Default::default();
         let next_nonce = snapshot.next_nonce;
-        let mut worker =
-            Self { client, signer, journal, unsaved, trust_node, snapshot, next_nonce, seen_height: 0, records, open };
+        let mut worker = Self {
+            client,
+            account,
+            signers,
+            journal,
+            unsaved,
+            trust_node,
+            snapshot,
+            next_nonce,
+            seen_height: 0,
+            records,
+            open,
+        };
         for entry in worker.with_journal(|journal| journal.load()).await.map_err(PayError::Journal)? {
             let foreign =
                 || PayError::Journal(format!("entry {:?} is not a payment of this account and chain", entry.id));
@@ -106,11 +152,16 @@ impl Worker {
 
     fn restore(&mut self, JournalEntry { id, transaction, cancels }: &JournalEntry) -> Option<()> {
         let bytes = Bytes::from(hex::decode(transaction).ok()?);
-        let AnyTransaction { sender, terms, action, .. } = AnyTransaction::decode_any(&bytes).ok()?;
-        let AnyAction::Transfer { recipient, amount, memo } = action else { return None };
-        let payment = Payment { memo: memo.to_vec(), ..Payment::new(recipient, amount) };
+        let AnyTransaction { sender, terms, action, envelope, .. } = AnyTransaction::decode_any(&bytes).ok()?;
+        let payment = payment_of(sender, &action)?;
         self.add_version(id, payment, terms.nonce, (bytes, cancels.clone()));
-        ((sender, terms.chain) == (self.signer.address(), self.snapshot.chain)).then_some(())
+        let has_same_genesis =
+            envelope.is_none_or(|envelope| Some(envelope.genesis_hash) == self.snapshot.genesis_hash);
+        (has_same_genesis && (sender, terms.chain) == (self.account, self.snapshot.chain)).then_some(())
+    }
+
+    fn keys(&self) -> Vec<Address> {
+        self.signers.iter().map(Signer::address).collect()
     }
 
     fn add_version(&mut self, id: &str, payment: Payment, nonce: u64, version: (Bytes, Option<String>)) {
@@ -162,7 +213,7 @@ impl Worker {
     }
 
     async fn refresh(&mut self) -> Result<(), ClientError> {
-        self.snapshot = Snapshot::read(&self.client, &self.signer, self.seen_height).await?;
+        self.snapshot = Snapshot::read(&self.client, self.account, self.seen_height).await?;
         self.next_nonce = self.next_nonce.max(self.snapshot.next_nonce);
         Ok(())
     }
@@ -171,7 +222,8 @@ impl Worker {
     async fn accept(&mut self, request: &Request, outage: Option<&ClientError>) -> Result<u64, PayError> {
         let Request { id, payment, .. } = request;
         if let Some(Record { payment: known, nonce, .. }) = self.records.get(id) {
-            let is_same = (known.to, known.amount, &known.memo) == (payment.to, payment.amount, &payment.memo);
+            let is_same = (known.to, known.asset, known.amount, &known.memo)
+                == (payment.to, payment.asset, payment.amount, &payment.memo);
             return if is_same { Ok(*nonce) } else { Err(PayError::IdInUse(id.clone())) };
         }
         if let Some(error) = outage {
@@ -184,9 +236,10 @@ impl Worker {
             ));
         }
         let Snapshot { balance, minimum_fee, .. } = self.snapshot;
-        let cost = payment.amount.checked_add(payment.fee.unwrap_or(minimum_fee));
+        let coins = if payment.asset == AssetId::COIN { payment.amount } else { 0 };
+        let cost = coins.checked_add(payment.fee.unwrap_or(minimum_fee));
         if self.open.is_empty() && cost.is_none_or(|cost| cost > balance) {
-            return Err(PayError::not_applied("InsufficientBalance", format_args!("the balance is {balance}")));
+            return Err(PayError::not_applied("InsufficientBalance", format_args!("the coin balance is {balance}")));
         }
         let nonce = self.next_nonce;
         self.sign(id, payment.clone(), nonce, None).await.map_err(|error| PayError::not_applied("NotSigned", error))?;
@@ -195,17 +248,18 @@ impl Worker {
 
     /// Signs a version of the payment, or its cancellation.
     async fn sign(&mut self, id: &str, payment: Payment, nonce: u64, cancels: Option<String>) -> Result<(), String> {
-        let Snapshot { chain, height, minimum_fee, .. } = self.snapshot;
+        let Snapshot { chain, genesis_hash, height, minimum_fee, .. } = self.snapshot;
         let (action, fee) = match cancels {
-            None => (
-                AnyAction::Transfer { recipient: payment.to, amount: payment.amount, memo: &payment.memo },
-                payment.fee,
-            ),
-            Some(_) => (AnyAction::Transfer { recipient: self.signer.address(), amount: 0, memo: &[] }, None),
+            None => {
+                (payment_action(self.account, payment.asset, payment.to, payment.amount, &payment.memo), payment.fee)
+            }
+            Some(_) => (AnyAction::Transfer { recipient: self.account, amount: 0, memo: &[] }, None),
         };
         let expiry_height = height.saturating_add(random_expiry(EXPIRY_BLOCKS).map_err(|error| error.to_string())?);
         let terms = Terms { chain, nonce, fee: fee.unwrap_or(minimum_fee), expiry_height };
-        let bytes = self.signer.sign(&terms, &action).await.map_err(|error| error.to_string())?;
+        let context = SigningContext { terms, genesis_hash };
+        let unsigned = context.prepare(self.account, &self.keys(), &action).map_err(|error| error.to_string())?;
+        let bytes = Signer::sign_all(&self.signers, &unsigned).await.map_err(|error| error.to_string())?;
         self.unsaved.push(JournalEntry {
             id: id.to_owned(),
             transaction: hex::encode(&bytes),
@@ -239,9 +293,13 @@ impl Worker {
         for (key, range) in window {
             let record = &self.records[&key.1];
             let is_cancelled = record.versions.last().is_some_and(|(_, cancels)| cancels.is_some());
-            let step = step::next(&responses[range], record.payment.fee.is_some() && !is_cancelled);
+            let step = match step::next(&responses[range], record.payment.fee.is_some() && !is_cancelled) {
+                // The keys have changed. Both versions have the same nonce, so at most one is applied.
+                Step::Unauthorized if !record.is_signed_by(&self.keys()) => Step::Renew,
+                step => step,
+            };
             // A later payment may be rejected only because of the ones before it.
-            if matches!(step, Step::Blocked(_)) && key != first {
+            if matches!(step, Step::Blocked(_) | Step::Unauthorized) && key != first {
                 continue;
             }
             if matches!(step, Step::Renew | Step::Blocked(_) | Step::Superseded) && !is_fresh {
@@ -269,6 +327,9 @@ impl Worker {
             Step::Renew => return self.sign(id, payment, nonce, cancels).await,
             Step::Blocked(reason) if cancels.is_none() => return self.sign(id, payment, nonce, Some(reason)).await,
             Step::Blocked(reason) => return Err(format!("nonce {nonce} cannot be used or cancelled ({reason})")),
+            Step::Unauthorized => {
+                return Err("Unauthorized: open the wallet with the account's current keys".to_owned());
+            }
             Step::Superseded if self.trust_node && cancels.is_none() => {
                 let nonce = self.next_nonce;
                 self.sign(id, payment, nonce, None).await?;

@@ -1,6 +1,7 @@
 //! Generates `sdk/vectors.json`, and checks this crate against it as the other SDKs do.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod atomic;
 mod receipts;
 mod transactions;
 mod vectors;

@@ -10,9 +10,10 @@ use bizra_simplex::types::{Digest, Epoch, Height, Power, Signature, ValidatorInd
 use bizra_simplex::{
     Block, Boundary, Certificate, Checkpoint, ConflictingVotes, Reputation, SignedVote, Version, Vote, VoteKind,
 };
-use bizra_transaction::{ChainId, TraceId, TransactionId, Transfer};
+use bizra_transaction::{AnyTransaction, ChainId, TraceId, TransactionId, Transfer};
 use serde_json::{Value, json};
 
+use crate::atomic;
 use crate::transactions::{address, cofactored_signature, key};
 
 /// The seeds of each epoch's validators. Each has power 1. Epoch 2 shares no validator with the genesis.
@@ -103,9 +104,16 @@ impl Voting {
 
     /// The receipt of one of five transactions in a block. The last one failed.
     fn receipt(self, index: usize) -> OfflineReceipt {
-        let receipt = |index| {
-            let (id, trace) = (TransactionId::of(&transfer("demo-1", index, 5)), TraceId::default());
-            Receipt { id, height: HEIGHT, index, failure: (index == 4).then_some(Failure::InsufficientBalance), trace }
+        self.receipt_of(index, &transfer("demo-1", index as u32, 5), Failure::InsufficientBalance)
+    }
+
+    /// Like [`Self::receipt`], with this transaction at `index`, and this failure of the last one.
+    fn receipt_of(self, index: usize, transaction: &[u8], failure: Failure) -> OfflineReceipt {
+        let receipt = |position: u32| {
+            let other = transfer("demo-1", position, 5);
+            let id = TransactionId::of(if position as usize == index { transaction } else { &other });
+            let failure = (position == 4).then_some(failure);
+            Receipt { id, height: HEIGHT, index: position, failure, failed_action: None, trace: TraceId::default() }
         };
         let receipts: Vec<_> = (0..5).map(receipt).collect();
         let block_leaf = |height| {
@@ -142,7 +150,7 @@ impl Voting {
         OfflineReceipt {
             version: 1,
             genesis_hash: hash().to_string(),
-            transaction: hex::encode(transfer("demo-1", index as u32, 5)),
+            transaction: hex::encode(transaction),
             proof,
             headers: hex::encode(Headers { finalization: self.certificate(&last), blocks: vec![first, last] }.encode()),
             signers: self.signers.iter().map(|&index| address(self.seed(index)).to_string()).collect(),
@@ -162,6 +170,15 @@ fn with_list(mut case: Value, epoch: u64, domain: Digest) -> Value {
     case
 }
 
+/// A case for a swap in format 2, whose second signature is `replace(message, signature)`. The ID stays the same.
+fn swap(name: &str, index: usize, genesis_hash: Digest, replace: fn(&[u8], [u8; 64]) -> [u8; 64]) -> Value {
+    let mut bytes = atomic::signed("a swap", genesis_hash);
+    let message = AnyTransaction::decode_any(&bytes).unwrap().signed_message().concat();
+    let last = bytes.last_chunk_mut().unwrap();
+    *last = replace(&message, *last);
+    case(name, &Voting::of(0).receipt_of(index, &bytes, Failure::HolderFrozen), &[])
+}
+
 pub(crate) fn receipts() -> Value {
     let (first, last, restart) = (Voting::of(0), Voting::of(2), Digest([7; 32]));
     let links = [first.link(members(1)), Voting::of(1).link(members(2))];
@@ -176,12 +193,21 @@ pub(crate) fn receipts() -> Value {
         with_list(case("a validator list", &later, &[]), 2, hash()),
         with_list(case("links before the list are skipped", &later, &all_links), 1, hash()),
         with_list(case("a list after a restart", &restarted, &[]), 2, restart),
+        swap("format 2", 1, hash(), |_, same| same),
+        swap("format 2, failed", 4, hash(), |_, same| same),
+        swap("format 2, with a signature that only ZIP-215 accepts", 1, hash(), |message, _| {
+            cofactored_signature(1, message)
+        }),
     ];
     let valid = valid.map(|mut case| {
         let proof = case["receipt"]["proof"].clone();
         (case["id"], case["height"], case["index"]) =
             (proof["transactionId"].clone(), json!("21"), proof["index"].clone());
-        case["failure"] = json!((proof["outcome"] != 0).then_some("InsufficientBalance"));
+        case["failure"] = match proof["outcome"].as_u64() {
+            Some(3) => json!("InsufficientBalance"),
+            Some(36) => json!("HolderFrozen"),
+            _ => Value::Null,
+        };
         case
     });
 
@@ -262,6 +288,11 @@ pub(crate) fn receipts() -> Value {
         ),
         ("InvalidSignature", changed("swapped signers", &|receipt| receipt.signers.swap(0, 1))),
         ("InvalidSignature", with_list(case("a list from before a restart", &restarted, &[]), 2, hash())),
+        ("WrongChain", swap("format 2, signed for another genesis", 1, restart, |_, same| same)),
+        (
+            "InvalidSignature",
+            swap("format 2, with another key's signature", 1, hash(), |message, _| key(3).sign(message).to_bytes()),
+        ),
         ("NoQuorum", case("half of the power", &Voting { signers: &[0, 3], ..first }.receipt(1), &[])),
         ("NoQuorum", case("exactly two thirds", &Voting { signers: &[0, 2], ..last }.receipt(1), &all_links)),
         ("NoQuorum", case("other validators without links", &later, &[])),

@@ -9,6 +9,8 @@ use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha512};
 
+use crate::atomic;
+
 pub(crate) fn key(seed: u8) -> SigningKey {
     SigningKey::from([seed; 32])
 }
@@ -117,10 +119,14 @@ pub(crate) fn transactions() -> Value {
     ] {
         all.push(terms.sign_ballot(&ballot, &key(1)).unwrap().to_vec());
     }
+    for bytes in all.clone() {
+        all.push(atomic::in_format_2(&AnyTransaction::decode_any(&bytes).unwrap().action));
+    }
     let valid = all.iter().map(|bytes| {
-        let AnyTransaction { sender, terms, action, .. } = AnyTransaction::decode_any(bytes).unwrap();
+        let AnyTransaction { sender, terms, action, envelope, .. } = AnyTransaction::decode_any(bytes).unwrap();
+let name = format!("{}{}", action.name(), envelope.map_or("", |_| " in format 2"));
         json!({
-            "name": action.name(), "transaction": hex::encode(bytes), "id": TransactionId::of(bytes).to_string(),
+            "name": name, "transaction": hex::encode(bytes), "id": TransactionId::of(bytes).to_string(),
             "kind": action.name(), "chainId": terms.chain.to_string(), "sender": sender.to_string(),
             "nonce": terms.nonce.to_string(), "fee": terms.fee.to_string(), "expiryHeight": terms.expiry_height.to_string(),
         })
@@ -137,6 +143,7 @@ pub(crate) fn transactions() -> Value {
         ("709 bytes", vec![1; 709], "TooLarge"),
         ("version 0", with(0, 0), "UnknownVersion"),
         ("kind 0", with(1, 0), "UnknownKind"),
+        ("kind 13 in format 1", with(1, 13), "UnknownKind"),
         ("kind 200", with(1, 200), "UnknownKind"),
         ("an uppercase chain ID", with(2, b'D'), "MalformedChainId"),
         ("text in the chain ID's padding", with(33, b'x'), "MalformedChainId"),
@@ -145,8 +152,9 @@ pub(crate) fn transactions() -> Value {
         ("a memo length that is too high", with(131, 3), "Truncated"),
         ("a memo length that is too low", with(131, 1), "TrailingBytes"),
     ];
+    let invalid = invalid.into_iter().chain(atomic::invalid());
     json!({
         "valid": valid.collect::<Vec<_>>(),
-        "invalid": invalid.map(|(name, bytes, reason)| json!({"name": name, "transaction": hex::encode(bytes), "reason": reason})),
+        "invalid": invalid.map(|(name, bytes, reason)| json!({"name": name, "transaction": hex::encode(bytes), "reason": reason})).collect::<Vec<_>>(),
     })
 }

@@ -6,7 +6,7 @@ use bizra_simplex::types::Signature;
 use bizra_transaction::{Address, AnyTransaction, verify};
 use serde_json::{Value, json};
 
-use crate::{receipts, transactions};
+use crate::{atomic, receipts, transactions};
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../vectors.json");
 
@@ -15,6 +15,7 @@ fn vectors() -> Value {
         "addresses": transactions::addresses(),
         "signatures": transactions::signatures(),
         "transfers": transactions::transfers(),
+        "atomic": atomic::atomic(),
         "transactions": transactions::transactions(),
         "receipts": receipts::receipts(),
         "failures": Failure::ALL.map(Failure::reason).to_vec(),

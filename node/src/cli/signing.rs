@@ -1,0 +1,105 @@
+//! Decides which account sends a transaction and which keys sign it. Every command that builds a transaction uses it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use bizra_client::{Client, SignerError, SigningContext};
+use bizra_transaction::{Address, AnyAction, Instruction, KeyList};
+use bytes::Bytes;
+use clap::Args;
+use tonic::Code;
+
+use super::address;
+use super::output::progress;
+use super::owner_key::{self, OwnerKey};
+use super::termination::CliError;
+
+/// The sender and the key files.
+#[derive(Args, Clone, Debug)]
+pub struct SigningArgs {
+    /// Key file to sign with. Repeat it for an account with several keys, and for the keys of other parties.
+    #[arg(long, value_name = "FILE", default_value = "owner.key")]
+    pub key: Vec<PathBuf>,
+    /// Address of the sender. It is required unless there is one key, and that is the account's original key.
+    #[arg(long, value_name = "ADDRESS")]
+    pub from: Option<String>,
+}
+
+/// A sender, and the open key files that sign for it.
+pub(super) struct Keyring {
+    pub(super) sender: Address,
+    keys: BTreeMap<Address, OwnerKey>,
+}
+
+impl SigningArgs {
+    /// Reads each key file once, so it may be a pipe.
+    pub(super) fn open(&self) -> Result<Keyring, CliError> {
+        let open = |path: &PathBuf| OwnerKey::open(path).map(|owner| (owner_key::address(&owner.key), owner));
+        let keys: BTreeMap<_, _> = self.key.iter().map(open).collect::<Result<_, _>>()?;
+        let sender = match (&self.from, keys.keys().next()) {
+            (Some(text), _) => address::parse(text)?,
+            (None, Some(only)) if keys.len() == 1 => *only,
+            // A guess could spend a co-signer's own funds.
+            (None, _) => return Err(CliError::failed("with several keys, name the sending account with --from")),
+        };
+        Ok(Keyring { sender, keys })
+    }
+}
+
+impl Keyring {
+    pub(super) fn sign(&self, context: &SigningContext, action: &AnyAction<'_>) -> Result<Bytes, SignerError> {
+        let (signers, keys): (Vec<_>, Vec<_>) = self.keys.iter().map(|(signer, owner)| (*signer, &owner.key)).unzip();
+        Ok(context.prepare(self.sender, &signers, action)?.sign_all(&keys)?)
+    }
+
+    /// Locks the files in the order of their keys, so that two commands cannot wait for each other.
+    pub(super) async fn lock(&self) -> Result<(), CliError> {
+        for key in self.keys.values() {
+            key.lock().await?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn note_height(&self, height: u64) {
+        self.keys.values().for_each(|key| key.note_height(height));
+    }
+
+    pub(super) fn noted_height(&self) -> u64 {
+        self.keys.values().map(OwnerKey::noted_height).max().unwrap_or(0)
+    }
+}
+
+/// Returns the keys that will sign a prepared transaction: those in `named`, or else the only possible ones. The list is
+/// part of the signed bytes, so a mistake would otherwise appear only after all signatures were collected.
+pub(super) async fn choose_signers(
+    client: &Client,
+    sender: Address,
+    action: &AnyAction<'_>,
+    named: &[Address],
+) -> Result<Vec<Address>, CliError> {
+    let actions = if let AnyAction::Atomic { actions, .. } = action { &actions[..] } else { &[] };
+    let mut signers: BTreeSet<_> = named.iter().copied().collect();
+    for party in actions.iter().map(|action| action.party).chain([sender]).collect::<BTreeSet<_>>() {
+        let current = match client.keys(party, None).await {
+            // The node is older than account keys.
+            Err(error) if error.code() == Some(Code::Unimplemented) => KeyList::initial(party),
+            found => found?.value,
+        };
+        let (account, threshold, count) = (party.to_bech32m(), current.threshold(), current.keys().len());
+        let need = format!("{account} needs {threshold} of the {count} keys that `keys show` lists");
+        if named.is_empty() && usize::from(threshold) < count {
+            return Err(CliError::Failed(format!("{need}; name every key that will sign with --signer")));
+        } else if named.is_empty() {
+            signers.extend(current.keys());
+        } else if !current.accepts(named) {
+            // The transaction may be meant for after a key change.
+            progress(format_args!("warning: {need}, and --signer names fewer"));
+        }
+        for action in actions.iter().filter(|action| action.party == party) {
+            if let Instruction::SetKeys(new) = &action.instruction {
+                signers.extend(new.keys().iter().filter(|key| !current.keys().contains(key)));
+            }
+        }
+    }
+    Ok(signers.into_iter().collect())
+}
