@@ -122,7 +122,7 @@ spec:
                 properties:
                   secretKey:
                     default: owner.key
-                    description: 'Entry of the Secret that holds the private key: 64 lowercase hex digits, as written by `bizra-node keygen`.'
+                    description: 'Entry of the Secret that holds the private key: 64 lowercase hex digits, as written by `bizra-node keygen`. If the account has set other keys, it holds up to 8 of them, one per line, and a second entry holds the account''s address. That entry''s name ends in `.address` instead of `.key`, as in `owner.address`.'
                     maxLength: 253
                     minLength: 1
                     pattern: ^[-._a-zA-Z0-9]+$
@@ -153,7 +153,7 @@ spec:
             description: Observed state of a validator.
             properties:
               address:
-                description: 'Address of the owner''s account: its Ed25519 public key, in lowercase hex.'
+                description: Address of the owner's account, in lowercase hex.
                 maxLength: 64
                 type: string
               balance:
@@ -258,6 +258,24 @@ spec:
                 description: Generation of the spec that this status describes.
                 format: int64
                 type: integer
+              ownerKeys:
+                description: The keys of the owner's account, as last read from the chain. Unset if the address is its only key.
+                properties:
+                  keys:
+                    description: The public keys, in lowercase hex.
+                    items:
+                      maxLength: 64
+                      type: string
+                    maxItems: 8
+                    type: array
+                  threshold:
+                    description: How many of the keys must sign.
+                    format: int32
+                    type: integer
+                required:
+                - keys
+                - threshold
+                type: object
               power:
                 description: Voting power in the most recently computed validator set, as a decimal string.
                 maxLength: 20

@@ -14,7 +14,7 @@ while read -r file; do
     [[ -e $file ]] || continue
     files+=("$file")
     [[ $file != scripts/* ]] || tools+=("$file")
-    [[ $file != sdk/python/src/* && $file != examples/notary/* ]] || sdk+=("$file")
+    [[ $file != sdk/python/src/* && $file != examples/notary/* && $file != examples/accounting/* ]] || sdk+=("$file")
 done <<<"$tracked"
 
 tool=$(cached_python_packages lint-python scripts/lint-python.txt)

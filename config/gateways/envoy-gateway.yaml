@@ -52,6 +52,7 @@ spec:
         - method: {service: bizra.node.v1.Events}
         - method: {service: bizra.node.v1.Submissions}
         - method: {service: bizra.node.v1.Accounts}
+        - method: {service: bizra.node.v1.Assets}
       backendRefs:
         - name: demo-api
           port: 7200

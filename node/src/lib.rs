@@ -24,6 +24,8 @@
 //! | Verifying a chain without running a node | [`light`] |
 
 pub mod api;
+#[cfg(test)]
+mod atomic_testing;
 mod background;
 pub mod backup;
 pub mod block_store;

@@ -1,13 +1,10 @@
-//! Reads the memo of a transfer for display.
+//! Reads the memo of a transaction for display.
 
-use bizra_transaction::{AnyAction, AnyTransaction};
+use bizra_transaction::AnyTransaction;
 
-/// The memo of an encoded transaction, if it is a transfer and has one.
+/// The memo of an encoded transaction, if it has one.
 pub(crate) fn of(transaction: &[u8]) -> Option<&[u8]> {
-    match AnyTransaction::decode_any(transaction).ok()?.action {
-        AnyAction::Transfer { memo, .. } if !memo.is_empty() => Some(memo),
-        _ => None,
-    }
+    Some(AnyTransaction::decode_any(transaction).ok()?.action.memo()).filter(|memo| !memo.is_empty())
 }
 
 /// The memo as text, if it is printable UTF-8.

@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 use crate::api::admin::{AdminEndpoint, on_demand_fields};
-use crate::api::{Gateway, GatewayError, GatewayMetrics, history_client, ledger_endpoint, serve_grpc, serve_http};
+use crate::api::{Gateway, GatewayError, GatewayMetrics, history_client, serve_grpc, serve_http};
 use crate::backup::{self, BackupService, BackupSettings, BackupSetup, BackupSource};
 use crate::block_store::{BlockReader as _, BlockStore};
 use crate::configuration::{Configuration, LoadedGenesis, SigningConfiguration, certificate_files, listeners};
@@ -294,7 +294,7 @@ impl Node {
         let gateway = Gateway::new(chain, genesis.hash, pool, reader, Arc::new(blocks), event_log, gateway_metrics);
         let gateway = gateway.with_history(history).with_traces(traces);
         if let Some(admin) = &admin {
-            admin.open_ledger(ledger_endpoint(gateway.clone()));
+            admin.open_ledger(gateway.clone());
             admin.open_maintenance(ShutdownService(peering.clone()));
         }
         let peering = peering.map(|peering| {

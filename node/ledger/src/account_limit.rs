@@ -1,4 +1,4 @@
-//! The limit on the number of accounts (D7). Accounts are never removed, and every node must snapshot all of them in
+//! The limit on the number of accounts (D7). Used accounts are permanent, and every node must snapshot all of them in
 //! each epoch. Without a limit, account holders could grow the state until no validator can end an epoch.
 
 use bizra_transaction::Address;

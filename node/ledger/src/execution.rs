@@ -18,7 +18,7 @@
 //! another account without a fee, or if it breaks a rule of its validator operation. Every account in the state has
 //! therefore cost one unit, held or paid, that cannot be reused to create another account. From version 4, a transfer
 //! also fails if it would create an account beyond the limit. A nonce is consumed once, so the same bytes execute once,
-//! without any lookup of old receipts.
+//! without any lookup of old receipts. [`crate::atomic`] has the rules and charges of atomic transactions.
 //!
 //! Under versions 1 and 2, every transaction gets a receipt, which the first broken rule determines:
 //! 1. A transaction with a receipt in the last [`RECEIPT_BLOCKS`] blocks is skipped, and that receipt remains valid.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bizra_proto::ceremony::decode_hex;
 use bizra_proto::v1::admin_server::{Admin, AdminServer};
+use bizra_proto::v1::assets_server::AssetsServer;
 use bizra_proto::v1::maintenance_server::{Maintenance, MaintenanceServer};
 use bizra_proto::v1::{
     GetStatusRequest, GetStatusResponse, NodeStatus, ProveKeyRequest, ProveKeyResponse, SigningState, SyncState,
@@ -20,7 +21,8 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status};
 
-use super::{LedgerEndpoint, fixed};
+use super::grpc::assets_endpoint;
+use super::{Gateway, LedgerEndpoint, fixed, ledger_endpoint};
 use crate::identity::ConsensusKey;
 use crate::monitoring::StatusHandle;
 use crate::p2p::opened::OpenedLater;
@@ -36,6 +38,7 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 pub struct AdminEndpoint {
     local_address: SocketAddr,
     ledger: OpenedLater<LedgerEndpoint>,
+    assets: OpenedLater<AssetsServer<()>>,
     maintenance: OpenedLater<MaintenanceServer<()>>,
     stop: watch::Sender<bool>,
     task: JoinHandle<()>,
@@ -55,8 +58,8 @@ impl AdminEndpoint {
         let authentication = listener::Authentication::Certificate(tls, Audience::Operators);
         let connections = listener::accept(listener, authentication, limits, stopped.clone());
         let service = AdminServer::new(AdminService { status, key });
-        let (ledger, maintenance) = (OpenedLater::new(None), OpenedLater::new(None));
-        let opened_later = (ledger.clone(), maintenance.clone());
+        let (ledger, assets, maintenance) = (OpenedLater::new(None), OpenedLater::new(None), OpenedLater::new(None));
+        let opened_later = (ledger.clone(), assets.clone(), maintenance.clone());
         let task = tokio::spawn(async move {
             let mut stopped = stopped;
             let served = Server::builder()
@@ -65,6 +68,7 @@ impl AdminEndpoint {
                 .add_service(service)
                 .add_service(opened_later.0)
                 .add_service(opened_later.1)
+                .add_service(opened_later.2)
                 .serve_with_incoming_shutdown(connections, async move {
                     let _ = stopped.wait_for(|stop| *stop).await;
                 })
@@ -73,12 +77,13 @@ impl AdminEndpoint {
                 tracing::error!(%error, "the admin server failed");
             }
         });
-        Ok(Self { local_address, ledger, maintenance, stop, task })
+        Ok(Self { local_address, ledger, assets, maintenance, stop, task })
     }
 
     /// Enables ledger queries and transaction submission for operators.
-    pub fn open_ledger(&self, ledger: LedgerEndpoint) {
-        self.ledger.open(Routes::new(ledger));
+    pub fn open_ledger(&self, gateway: Gateway) {
+        self.assets.open(Routes::new(assets_endpoint(gateway.clone())));
+        self.ledger.open(Routes::new(ledger_endpoint(gateway)));
     }
 
     /// Enables shutdown reservations for operators.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bizra_proto::v1;
 use serde_json::{Map, Value};
 
+use super::assets::bodies::{DefinitionBody, KeysBody, RolesBody};
 use super::http::MemberBody;
 
 /// Interval between heartbeats on a stream. It is shorter than common proxy idle timeouts.
@@ -62,6 +63,15 @@ pub fn event_json(event: &v1::Event) -> Value {
         reserved_amount,
         power_limit,
         policy,
+        action,
+        asset,
+        holder,
+        definition,
+        roles,
+        paused,
+        allowed,
+        frozen,
+        keys,
     } = event;
     let mut fields = Map::new();
     let mut put = |name: &str, value: Value| drop(fields.insert(name.to_owned(), value));
@@ -78,6 +88,7 @@ pub fn event_json(event: &v1::Event) -> Value {
         ("parentHash", parent_hash),
         ("validatorsHash", validators_hash),
         ("memo", memo),
+        ("holder", holder),
     ] {
         if !bytes.is_empty() {
             put(name, hex::encode(bytes).into());
@@ -109,6 +120,8 @@ pub fn event_json(event: &v1::Event) -> Value {
     }
     for (name, count) in [
         ("transactionIndex", transaction_index),
+        ("action", action),
+        ("asset", asset),
         ("batches", batches),
         ("transactions", transactions),
         ("failed", failed),
@@ -119,6 +132,18 @@ pub fn event_json(event: &v1::Event) -> Value {
     ] {
         if let Some(count) = count {
             put(name, (*count).into());
+        }
+    }
+    for (name, value) in [
+        ("paused", serde_json::json!(paused)),
+        ("allowed", serde_json::json!(allowed)),
+        ("frozen", serde_json::json!(frozen)),
+        ("definition", serde_json::json!(definition.clone().map(DefinitionBody::from))),
+        ("roles", serde_json::json!(roles.clone().map(RolesBody::from))),
+        ("keys", serde_json::json!(keys.clone().map(KeysBody::from))),
+    ] {
+        if !value.is_null() {
+            put(name, value);
         }
     }
     if !waiting.is_empty() {

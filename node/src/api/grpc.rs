@@ -8,6 +8,7 @@ use bizra_ledger::Probation;
 use bizra_ledger::events::parameters_message;
 use bizra_proto::v1;
 use bizra_proto::v1::accounts_server::AccountsServer;
+use bizra_proto::v1::assets_server::AssetsServer;
 use bizra_proto::v1::events_server::EventsServer;
 use bizra_proto::v1::ledger_server::{Ledger, LedgerServer};
 use bizra_proto::v1::submissions_server::SubmissionsServer;
@@ -32,7 +33,7 @@ use crate::mempool::{Admission, Naming, REQUEST_TRANSACTIONS_MAX};
 use crate::state::OwnerState;
 
 /// Largest message: 1,024 transactions of the longest kind.
-const MESSAGE_MAX_BYTES: usize = 1024 * 1024;
+const MESSAGE_MAX_BYTES: usize = 2 * 1024 * 1024;
 /// Maximum size of an events request: a position and all type names, plus a margin.
 const EVENTS_REQUEST_MAX_BYTES: usize = 4 * 1024;
 /// Maximum size of a request for accounts, with a margin so that too many addresses get a specific error.
@@ -51,6 +52,10 @@ pub fn ledger_endpoint(gateway: Gateway) -> LedgerEndpoint {
     LedgerServer::new(LedgerService { gateway }).max_decoding_message_size(MESSAGE_MAX_BYTES)
 }
 
+pub(super) fn assets_endpoint(gateway: Gateway) -> AssetsServer<LedgerService> {
+    AssetsServer::new(LedgerService { gateway }).max_decoding_message_size(ACCOUNTS_REQUEST_MAX_BYTES)
+}
+
 /// Serves gRPC until `shutdown`. Calls still open two seconds later are aborted. `ready` drives the health service.
 pub async fn serve_grpc(
     gateway: Gateway,
@@ -66,6 +71,7 @@ pub async fn serve_grpc(
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
             .with_service_name(LedgerServer::<LedgerService>::NAME)
             .with_service_name(AccountsServer::<LedgerService>::NAME)
+            .with_service_name(AssetsServer::<LedgerService>::NAME)
             .with_service_name(EventsServer::<EventsService>::NAME)
             .with_service_name(SubmissionsServer::<SubmissionsService>::NAME)
             .with_service_name(tonic_health::pb::health_server::SERVICE_NAME)
@@ -77,12 +83,14 @@ pub async fn serve_grpc(
         .max_decoding_message_size(MESSAGE_MAX_BYTES);
     let accounts = AccountsServer::new(LedgerService { gateway: gateway.clone() })
         .max_decoding_message_size(ACCOUNTS_REQUEST_MAX_BYTES);
+    let assets = assets_endpoint(gateway.clone());
     let limits = axum::middleware::from_fn_with_state(gateway.limits.clone(), fairness::limit_grpc);
     let routes = Routes::new(health_service)
         .add_service(reflection)
         .add_service(reflection_alpha)
         .add_service(ledger_endpoint(gateway))
         .add_service(accounts)
+        .add_service(assets)
         .add_service(events)
         .add_service(submissions)
         .into_axum_router()
@@ -128,7 +136,7 @@ pub async fn serve_grpc(
     }
 }
 
-/// Implements the Ledger and Accounts services on top of a gateway.
+/// Implements the Ledger, Accounts and Assets services on top of a gateway.
 pub struct LedgerService {
     pub(super) gateway: Gateway,
 }
@@ -405,7 +413,7 @@ fn checkpoint_message(checkpoint: Checkpoint) -> v1::GetCheckpointResponse {
 }
 
 /// Interprets a requested height, where 0 means the latest.
-fn wanted(height: u64) -> Option<u64> {
+pub(super) fn wanted(height: u64) -> Option<u64> {
     (height > 0).then_some(height)
 }
 

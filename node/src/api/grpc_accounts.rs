@@ -25,7 +25,7 @@ impl Accounts for LedgerService {
             let addresses: Vec<Address> =
                 addresses.iter().map(|bytes| fixed(bytes, "an address").map(Address)).collect::<Result<_, _>>()?;
             let accounts = self.gateway.read(move |gateway| gateway.ledger.accounts(&addresses)).await?;
-            let message = |Account { balance, nonce }| AccountState { balance, nonce };
+            let message = |Account { balance, nonce, .. }| AccountState { balance, nonce };
             Ok(GetAccountsResponse { accounts: accounts.into_iter().map(message).collect() })
         })
         .await

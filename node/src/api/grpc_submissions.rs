@@ -101,6 +101,7 @@ fn of_round(admissions: Vec<(u64, Admission)>) -> v1::SubmitProgress {
                     number,
                     reason: why.reason().into(),
                     message: why.to_string(),
+                    failed_action: None,
                 });
             }
         }
@@ -115,7 +116,12 @@ fn of_block(receipts: &[(u64, Receipt)]) -> v1::SubmitProgress {
         match receipt.failure {
             None => add(&mut message.applied, number),
             Some(why) => {
-                message.failed.push(v1::Unsuccessful { number, reason: why.reason().into(), message: String::new() });
+                message.failed.push(v1::Unsuccessful {
+                    number,
+                    reason: why.reason().into(),
+                    message: String::new(),
+                    failed_action: receipt.failed_action.map(u32::from),
+                });
             }
         }
     }
@@ -143,6 +149,7 @@ mod tests {
             height,
             index: 0,
             failure,
+            failed_action: None,
             trace: TraceId([0; 16]),
         };
         let (applied, failed) = (receipt(9, None), receipt(9, Some(Failure::InsufficientBalance)));

@@ -47,11 +47,14 @@ pub(super) struct TransactionBody {
     status: &'static str,
     /// Reason for the failure, such as `InsufficientBalance`. Null if the transaction was applied.
     failure: Option<&'static str>,
+    /// Index, from 0, of the action at which an atomic transaction failed. Omitted otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failed_action: Option<u8>,
     /// ID of the transaction's trace.
     trace_id: String,
     /// The signed transaction, in hex. Null if this node does not store it.
     transaction: Option<String>,
-    /// The memo of a transfer, in hex. Omitted if it is empty, or if this node does not store the transaction.
+    /// The memo, in hex. Omitted if it is empty, or if this node does not store the transaction.
     #[serde(skip_serializing_if = "Option::is_none")]
     memo: Option<String>,
 }
@@ -79,6 +82,7 @@ pub(super) async fn transaction(
         index: receipt.index,
         status: receipt.failure.map_or("Applied", |_| "Failed"),
         failure: receipt.failure.map(crate::state::Failure::reason),
+        failed_action: receipt.failed_action,
         trace_id: receipt.trace.to_string(),
         memo: found.encoded.as_deref().and_then(crate::memo::of).map(hex::encode),
         transaction: found.encoded.map(hex::encode),
@@ -110,7 +114,7 @@ pub(super) struct HeightQuery {
     height: Option<u64>,
 }
 
-fn height(query: Result<Query<HeightQuery>, QueryRejection>) -> Result<Option<u64>, Problem> {
+pub(super) fn height(query: Result<Query<HeightQuery>, QueryRejection>) -> Result<Option<u64>, Problem> {
     let Query(HeightQuery { height }) = query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
     Ok(height)
 }

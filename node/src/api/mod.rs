@@ -4,6 +4,7 @@
 //! stop the node. Each client is limited to a share of every resource. This module owns no storage.
 
 pub mod admin;
+mod assets;
 mod events;
 mod explorer;
 mod fairness;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use bizra_transaction::DecodeError;
+use bizra_transaction::{DecodeError, InvalidTransaction};
 use serde::Serialize;
 use utoipa::openapi::{ContentBuilder, Ref, RefOr, Response as Described, ResponseBuilder};
 use utoipa::{IntoResponses, ToSchema};
@@ -66,11 +66,14 @@ impl IntoResponses for Problem {
 impl From<&Rejection> for Problem {
     fn from(rejection: &Rejection) -> Self {
         let status = match rejection {
-            Rejection::Malformed(DecodeError::TooLarge(_) | DecodeError::MemoTooLong(_)) => {
-                StatusCode::PAYLOAD_TOO_LARGE
-            }
+            Rejection::Malformed(InvalidTransaction {
+                error: DecodeError::TooLarge(_) | DecodeError::MemoTooLong(_),
+                ..
+            }) => StatusCode::PAYLOAD_TOO_LARGE,
             Rejection::Malformed(_)
             | Rejection::WrongChain { .. }
+            | Rejection::WrongGenesis { .. }
+            | Rejection::Unauthorized
             | Rejection::InvalidProof
             | Rejection::SmallOrderSender
             | Rejection::FeeTooLow { .. }

@@ -92,7 +92,7 @@ pub(super) struct Chain {
 }
 
 /// Converts the result of a query at a height to its value or a [`QueryError`].
-fn at_height<T>(answer: AtHeight<T>) -> Result<(T, u64), QueryError> {
+pub(super) fn at_height<T>(answer: AtHeight<T>) -> Result<(T, u64), QueryError> {
     match answer {
         AtHeight::Found(value, height) => Ok((value, height)),
         AtHeight::Pruned { oldest } => Err(QueryError::Pruned { oldest }),

@@ -25,7 +25,7 @@ use super::problem::Problem;
 use super::queries::WAIT_MAX;
 use super::trace::TRACEPARENT;
 use super::{
-    Gateway, GatewayError, GatewayMetrics, SHUTDOWN_GRACE, explorer, fairness, history, http, http_events,
+    Gateway, GatewayError, GatewayMetrics, SHUTDOWN_GRACE, assets, explorer, fairness, history, http, http_events,
     http_submissions, light,
 };
 use crate::connections::ClientListener;
@@ -94,6 +94,10 @@ pub fn router(gateway: Gateway) -> Router {
         .routes(routes!(http::proof))
         .routes(routes!(http::account))
         .routes(routes!(history::transactions))
+        .routes(routes!(assets::http::keys))
+        .routes(routes!(assets::http::assets))
+        .routes(routes!(assets::http::asset))
+        .routes(routes!(assets::http::holding))
         .routes(routes!(http::validator))
         .routes(routes!(http::validator_set))
         .routes(routes!(http::checkpoint))
@@ -133,6 +137,7 @@ struct Index {
     chain: &'static str,
     blocks: &'static str,
     account: &'static str,
+    assets: &'static str,
     history: &'static str,
     transaction: &'static str,
     submit: &'static str,
@@ -150,6 +155,7 @@ async fn index(headers: HeaderMap) -> Response {
         chain: "/v1/chain",
         blocks: "/v1/blocks",
         account: "/v1/accounts/{address}",
+        assets: "/v1/assets",
         history: "/v1/accounts/{address}/transactions",
         transaction: "/v1/transactions/{id}",
         submit: "POST /v1/transactions",

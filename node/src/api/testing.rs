@@ -86,6 +86,10 @@ pub(crate) struct OneNode {
 
 impl OneNode {
     pub(crate) async fn start(accounts: Vec<GenesisAccount>) -> Self {
+        Self::start_at(Parameters::default().protocol_version, accounts).await
+    }
+
+    pub(crate) async fn start_at(protocol_version: u32, accounts: Vec<GenesisAccount>) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let database = Database::open(folder.path()).unwrap();
         let validators = Vec::new();
@@ -95,7 +99,7 @@ impl OneNode {
             time_milliseconds: 0,
             validators,
             accounts,
-            parameters: Parameters::default(),
+            parameters: Parameters { protocol_version, ..Parameters::default() },
         };
         let registry = bizra_monitoring::Registry::new();
         let ledger = Ledger::open(
@@ -111,7 +115,7 @@ impl OneNode {
         let reader = LedgerReader::new(database.clone());
         let metrics = TransactionMetrics::new(&registry).unwrap();
         let pool = TransactionPool::start(
-            (chain, Arc::new(|_| Digest::default())),
+            (chain, Arc::new(|_| Digest([6; 32]))),
             reader.clone(),
             Outlets { consensus: sender, relay: mpsc::unbounded_channel().0 },
             (watch::channel(Role::Orders).1, watch::channel(bizra_simplex::Protocol::LATEST).1),

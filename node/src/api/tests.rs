@@ -271,6 +271,7 @@ async fn reflection_lists_only_the_services_of_this_port() {
     let channel = tonic::transport::Endpoint::from_shared(node.grpc.clone()).unwrap().connect().await.unwrap();
     let expected = [
         "bizra.node.v1.Accounts",
+        "bizra.node.v1.Assets",
         "bizra.node.v1.Events",
         "bizra.node.v1.Ledger",
         "bizra.node.v1.Submissions",

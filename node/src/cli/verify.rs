@@ -128,7 +128,7 @@ impl VerifyCommand {
         let database = Database::open_read_only(&directory).map_err(CliError::stopped)?;
         let funds = verify_conservation(&database).map_err(|error| match error {
             ConservationError::Storage(error) => CliError::stopped(error),
-            error @ ConservationError::NotConserved(_) => stopped(ExitReason::DatabaseCorrupt, &error),
+            error => stopped(ExitReason::DatabaseCorrupt, &error),
         })?;
         let ReplayReport { chain, .. } = report;
         let document = serde_json::json!({

@@ -91,7 +91,11 @@ fn events_are_the_same_after_restarts_lost_turns_and_catching_up_in_other_steps(
     // The tests in `processes::admission` produce the kinds of protocol version 4.
     let of_version_4 =
         ["PolicyApproved", "PolicyUpdated", "PowerLimitApproved", "PowerLimitUpdated", "ProbationFailed"];
-    let every = EventKind::ALL.iter().map(|kind| kind.name()).filter(|name| !of_version_4.contains(name)).collect();
+    // Those in `processes::assets` produce the kinds of version 5.
+    let is_later = |name: &str| {
+        of_version_4.contains(&name) || name.starts_with("Asset") || ["HolderUpdated", "KeysUpdated"].contains(&name)
+    };
+    let every = EventKind::ALL.iter().map(|kind| kind.name()).filter(|name| !is_later(name)).collect();
     assert_eq!(seen, every, "the chain makes every other kind of event");
 
     let mut other = TestChain::new();
@@ -145,7 +149,8 @@ fn a_validator_that_a_block_reports_is_jailed_before_the_blocks_transactions() {
 #[test]
 fn the_record_of_a_large_block_is_small_and_cheap() {
     let id = TransactionId([1; 32]);
-    let receipt = |index| Receipt { id, height: 1, index, failure: None, trace: TraceId::default() };
+    let receipt =
+        |index| Receipt { id, height: 1, index, failure: None, failed_action: None, trace: TraceId::default() };
     let outcome = BlockOutcome {
         height: Height(1),
         hash: Digest::default(),

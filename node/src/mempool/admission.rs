@@ -43,6 +43,8 @@ pub(super) struct Validated {
     pub(super) sender: Address,
     pub(super) nonce: u64,
     pub(super) fee: u64,
+    /// The slots that it takes in the backlog.
+    pub(super) weight: usize,
     /// Amount plus fee, or `None` on overflow.
     pub(super) cost: Option<u64>,
     pub(super) expiry_height: u64,
@@ -79,7 +81,7 @@ struct MinimumFee<'a> {
 impl MinimumFee<'_> {
     /// True for the operations and ballots of members' and approved owners, as in execution.
     fn is_exempt(&mut self, transaction: &AnyTransaction<'_>) -> Result<bool, StorageError> {
-        if let AnyAction::Transfer { .. } = transaction.action {
+        if let AnyAction::Transfer { .. } | AnyAction::Atomic { .. } = transaction.action {
             return Ok(false);
         }
         if self.members.is_none() {
@@ -144,9 +146,10 @@ impl Checks<'_> {
                 candidates.clear();
             }
         }
-        // Pending transactions are already verified, and the id covers the signature.
+        // Pending transactions are already verified. Only in format 1 does the same ID imply the same signature.
         let known = pending::lock(pending);
-        candidates.retain(|candidate| !known.contains(&candidate.validated.id));
+        candidates
+            .retain(|candidate| candidate.transaction.envelope.is_some() || !known.contains(&candidate.validated.id));
         drop(known);
         for place in self.forged(&candidates, signatures) {
             set_verdict(place, Verdict::Refused(Rejection::InvalidSignature));
@@ -159,11 +162,17 @@ impl Checks<'_> {
     }
 
     fn decode<'b>(&self, place: usize, bytes: &'b Bytes) -> Result<Candidate<'b>, Rejection> {
-        let transaction = AnyTransaction::decode_for(bytes, self.protocol)?;
+        let transaction = AnyTransaction::decode_detailed(bytes, self.protocol)?;
         let terms = &transaction.terms;
         let expiry_height = terms.expiry_height;
         if terms.chain != self.chain {
             return Err(Rejection::WrongChain { found: terms.chain, expected: self.chain });
+        }
+        if let Some(envelope) = &transaction.envelope
+            && let expected = (self.domains)(Epoch(0))
+            && envelope.genesis_hash != expected
+        {
+            return Err(Rejection::WrongGenesis { expected });
         }
         if transaction.sender.is_small_order() {
             return Err(Rejection::SmallOrderSender);
@@ -173,6 +182,7 @@ impl Checks<'_> {
             sender: transaction.sender,
             nonce: terms.nonce,
             fee: terms.fee,
+            weight: bizra_transaction::weight(bytes),
             cost: transaction.cost(),
             expiry_height,
             checked_at: self.finalized_height,
@@ -208,8 +218,11 @@ impl Checks<'_> {
         let Validated { sender, fee, cost, expiry_height, .. } = candidate.validated;
         // Counted from the next block, which is the first that can include the transaction.
         let latest = self.finalized_height.saturating_add(1 + RECEIPT_BLOCKS);
-        Ok(if expiry_height > latest {
+        // Collecting several signatures can take days, so format 2 has no limit.
+        Ok(if expiry_height > latest && candidate.transaction.envelope.is_none() {
             Some(Rejection::ExpiryTooFar { expiry_height, latest })
+        } else if !self.ledger.is_authorized((sender, account), candidate.transaction.signers())? {
+            Some(Rejection::Unauthorized)
         } else if account == Account::default() && !self.ledger.is_owner(&sender)? {
             Some(if cost == Some(0) { Rejection::UnknownSender } else { Rejection::InsufficientBalance { balance: 0 } })
         } else if fee < fees.amount && !fees.is_exempt(&candidate.transaction)? {
@@ -242,10 +255,10 @@ impl Checks<'_> {
         }
         let start = Instant::now();
         let items: Vec<Item<'_>> =
-            candidates.iter().map(|candidate| Item::from(candidate.transaction.clone())).collect();
+            candidates.iter().flat_map(|candidate| Item::all(&candidate.transaction, candidate.place)).collect();
         let invalid = signatures.find_invalid(&items);
         self.metrics.verified_at_once.observe(items.len() as f64);
         self.metrics.verify_seconds.observe(start.elapsed().as_secs_f64());
-        invalid.into_iter().filter_map(|index| candidates.get(index)).map(|candidate| candidate.place).collect()
+        invalid.into_iter().filter_map(|index| items.get(index)).map(|item| item.place).collect()
     }
 }

@@ -3,6 +3,8 @@
 //! The *backlog* is everything that is pending, and senders share it ([`Occupancy`]). The *window* is the part that
 //! consensus holds. Consensus orders a validator's batches in sequence, so only a short window lets a new sender
 //! overtake the senders that fill the backlog.
+//!
+//! All limits count a transaction by its [`weight`](bizra_transaction::weight).
 
 use std::time::{Duration, Instant};
 
@@ -40,9 +42,9 @@ impl Rate {
         Self { period, start: now, in_this_period: 0, in_last_period: 0 }
     }
 
-    fn record(&mut self, now: Instant) {
+    fn record(&mut self, count: usize, now: Instant) {
         self.turn(now);
-        self.in_this_period = self.in_this_period.saturating_add(1);
+        self.in_this_period = self.in_this_period.saturating_add(count);
     }
 
     fn per_period(&mut self, now: Instant) -> usize {
@@ -75,10 +77,10 @@ impl Backlog {
         Self { slow: Rate::new(WAIT_TARGET, now), fast: Rate::new(WINDOW_PERIOD, now), idle_latency: None }
     }
 
-    /// Counts one finalized transaction.
-    pub(super) fn record_finalized(&mut self, now: Instant) {
-        self.slow.record(now);
-        self.fast.record(now);
+    /// Counts one finalized transaction of this weight.
+    pub(super) fn record_finalized(&mut self, weight: usize, now: Instant) {
+        self.slow.record(weight, now);
+        self.fast.record(weight, now);
     }
 
     /// Records the time to finality of a transaction that entered an empty window. The estimate rises slowly, so that
@@ -129,7 +131,7 @@ mod tests {
     use super::*;
 
     fn finalize(backlog: &mut Backlog, count: usize, now: Instant) {
-        (0..count).for_each(|_| backlog.record_finalized(now));
+        backlog.record_finalized(count, now);
     }
 
     #[test]

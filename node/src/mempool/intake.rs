@@ -14,7 +14,7 @@ use bytes::Bytes;
 use super::answers::AnswerTo;
 use super::backlog::Occupancy;
 
-/// Maximum transactions per round. Checking their signatures takes about 25 ms.
+/// Maximum weight of a round. Checking its signatures takes about 25 ms.
 pub(super) const ROUND_MAX: usize = 1_024;
 
 /// How long a single request waits for its senders' shares before it gets `Busy`.
@@ -92,7 +92,8 @@ impl Intake {
         slots_of: impl Fn(&Address) -> usize,
         now: Instant,
     ) -> Selection {
-        let mut gate = Gate { occupancy, slots_of, in_round: HashMap::default(), selection: Selection::default(), now };
+        let mut gate =
+            Gate { occupancy, slots_of, in_round: HashMap::default(), selection: Selection::default(), weight: 0, now };
         let mut sources: Vec<_> = self.sources.iter_mut().collect();
         sources.sort_unstable_by_key(|(_, source)| source.served);
         for (origin, source) in &mut sources {
@@ -120,18 +121,21 @@ struct Gate<F> {
     slots_of: F,
     in_round: HashMap<Address, usize>,
     selection: Selection,
+    /// The weight of the round so far.
+    weight: usize,
     now: Instant,
 }
 
 impl<F: Fn(&Address) -> usize> Gate<F> {
-    /// Moves a source's transactions to the round, in order, until the round has `size` of them or one must wait.
+    /// Moves a source's transactions to the round, in order, until the round weighs `size` or one must wait.
     fn take(&mut self, origin: Origin, source: &mut Source, size: usize) {
         let factor = if let Origin::Relay(_) = origin { RELAYED_LIMIT_FACTOR } else { 1 };
         let before = Occupancy { limit: self.occupancy.limit * factor, ..self.occupancy };
-        while self.selection.round.len() < size
+        while self.weight < size
             && let Some(item) = source.items.front()
         {
-            let after = Occupancy { pending: before.pending + self.selection.round.len(), ..before };
+            let weight = bizra_transaction::weight(&item.bytes);
+            let after = Occupancy { pending: before.pending + self.weight, ..before };
             if !after.is_open()
                 && let Ok(AnyTransaction { sender, .. }) = AnyTransaction::decode_any(&item.bytes)
             {
@@ -152,9 +156,10 @@ impl<F: Fn(&Address) -> usize> Gate<F> {
                 if !after.has_room_for(slots + *in_round) {
                     return;
                 }
-                *in_round += 1;
+                *in_round += weight;
             }
             self.selection.round.extend(source.items.pop_front());
+            self.weight += weight;
             source.served = self.now;
         }
     }

@@ -25,7 +25,7 @@ const WAITERS_MAX: usize = 65_536;
 /// How long an admitted transaction is tracked without being finalized.
 const PENDING_TIME_MAX: Duration = Duration::from_mins(2);
 
-/// Maximum parked transactions per sender, at most 708 bytes each. They also count against the sender's share.
+/// Maximum parked transactions per sender. They also count against the sender's share.
 const PARKED_PER_SENDER_MAX: usize = 4_096;
 
 struct Pending {
@@ -51,7 +51,9 @@ pub(super) enum Doubt {
 /// The pending transactions and the receipt waiters.
 pub(super) struct PendingSet {
     entries: HashMap<TransactionId, Pending>,
-    /// The number of entries in the window.
+    /// The weight of all entries.
+    weight: usize,
+    /// The weight of the entries in the window.
     in_window: usize,
     /// The last transaction that entered an empty window.
     probe: Option<TransactionId>,
@@ -78,6 +80,7 @@ impl Default for PendingSet {
     fn default() -> Self {
         Self {
             entries: HashMap::default(),
+            weight: 0,
             in_window: 0,
             probe: None,
             queue: FairQueue::default(),
@@ -94,7 +97,7 @@ impl Default for PendingSet {
 
 impl PendingSet {
     pub(super) fn occupancy(&mut self, now: Instant) -> Occupancy {
-        Occupancy { pending: self.entries.len(), senders: self.senders.active(), limit: self.backlog.limit(now) }
+        Occupancy { pending: self.weight, senders: self.senders.active(), limit: self.backlog.limit(now) }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -112,11 +115,12 @@ impl PendingSet {
 
     /// Adds a transaction whose nonce is next, and which the caller sends on.
     pub(super) fn insert(&mut self, validated: Validated, sink: Option<&EventSink>, now: Instant) {
-        let Validated { id, sender, nonce, fee, .. } = validated;
+        let Validated { id, sender, nonce, fee, weight, .. } = validated;
         let sinks = sink.cloned().into_iter().collect();
         self.entries.insert(id, Pending { validated, since: now, in_window: true, sinks });
-        self.senders.insert(sender, nonce, id, fee);
-        self.in_window += 1;
+        self.senders.insert(sender, nonce, id, fee, weight);
+        self.weight += weight;
+        self.in_window += weight;
     }
 
     /// Adds a transaction whose nonce is next. Returns it if consensus may have it now, and queues it otherwise.
@@ -133,10 +137,10 @@ impl PendingSet {
             self.queue.push(outgoing);
             return None;
         }
-        if self.in_window == 1 {
+        if self.in_window == validated.weight {
             self.probe = Some(validated.id);
         }
-        self.queue.charge(validated.sender);
+        self.queue.charge(validated.sender, validated.weight);
         Some(outgoing)
     }
 
@@ -152,7 +156,8 @@ impl PendingSet {
 
     fn set_in_window(&mut self, id: &TransactionId, is: bool) {
         if let Some(pending) = self.entries.get_mut(id) {
-            self.in_window = self.in_window + usize::from(is) - usize::from(pending.in_window);
+            let weight = pending.validated.weight;
+            self.in_window = self.in_window + weight * usize::from(is) - weight * usize::from(pending.in_window);
             pending.in_window = is;
         }
     }
@@ -175,10 +180,11 @@ impl PendingSet {
 
     fn remove(&mut self, id: &TransactionId, nonce_used: bool) -> Option<Pending> {
         let pending = self.entries.remove(id)?;
-        let Validated { sender, nonce, .. } = pending.validated;
+        let Validated { sender, nonce, weight, .. } = pending.validated;
+        self.weight -= weight;
         self.senders.remove(&sender, nonce, nonce_used);
         if pending.in_window {
-            self.in_window -= 1;
+            self.in_window -= weight;
         } else {
             self.queue.remove(&sender, nonce);
             if self.parked.get_mut(&sender).is_some_and(|parked| parked.remove(&nonce).is_some() && parked.is_empty()) {
@@ -266,7 +272,7 @@ impl PendingSet {
             self.backlog.record_idle_latency(took);
         }
         if let Some(pending) = pending {
-            self.backlog.record_finalized(now);
+            self.backlog.record_finalized(pending.validated.weight, now);
             for sink in pending.sinks {
                 let numbered = (sink.number, *receipt);
                 notices.entry(sink.stream).or_insert_with(|| (sink, Vec::new())).1.push(numbered);
@@ -386,7 +392,7 @@ mod tests {
 
     fn validated(nonce: u64, expiry_height: u64) -> Validated {
         let id = TransactionId::of(&nonce.to_be_bytes());
-        Validated { id, sender: SENDER, nonce, fee: 0, cost: Some(0), expiry_height, checked_at: 0 }
+        Validated { id, sender: SENDER, nonce, fee: 0, weight: 1, cost: Some(0), expiry_height, checked_at: 0 }
     }
 
     fn doubted(set: &mut PendingSet) -> Vec<u64> {
@@ -426,7 +432,8 @@ mod tests {
         let set = Arc::new(Mutex::new(PendingSet::default()));
         let mut waiter = FinalityWaiter::register(&set, id(1)).unwrap();
         drop(FinalityWaiter::register(&set, id(2)));
-        let receipt = Receipt { id: id(1), height: 1, index: 0, failure: None, trace: TraceId::default() };
+        let receipt =
+            Receipt { id: id(1), height: 1, index: 0, failure: None, failed_action: None, trace: TraceId::default() };
         lock(&set).resolve(&receipt, true, Instant::now(), &mut Notices::default());
         assert_eq!(waiter.receipt().await, Some(receipt));
         drop(waiter);

@@ -27,7 +27,7 @@ use crate::storage::StorageError;
 /// Maximum transactions per request.
 pub const REQUEST_TRANSACTIONS_MAX: usize = 1_024;
 
-/// Maximum transactions that streams queue for admission, at most 708 bytes each. Beyond it, each stream can still
+/// Maximum transactions that streams queue for admission, at most 2,000 bytes each. Beyond it, each stream can still
 /// queue one request's worth, and then waits.
 const QUEUED_TRANSACTIONS_MAX: usize = 16_384;
 

@@ -20,6 +20,8 @@ use crate::storage::Database;
 
 #[path = "pool_tests/fairness.rs"]
 mod fairness;
+#[path = "pool_tests/format2.rs"]
+mod format2;
 #[path = "pool_tests/policy.rs"]
 mod policy;
 #[path = "pool_tests/retries.rs"]
@@ -27,6 +29,8 @@ mod retries;
 
 /// Timeout for events that must happen.
 const TIMEOUT: Duration = Duration::from_mins(1);
+
+const GENESIS_HASH: Digest = Digest([7; 32]);
 
 fn chain() -> ChainId {
     ChainId::new("demo-1").unwrap()
@@ -83,18 +87,18 @@ fn world_of(capacity: usize, accounts: &[Address], policy: Policy) -> World {
         time_milliseconds: 0,
         validators: Vec::new(),
         accounts: accounts.iter().map(account).collect(),
-        parameters: Parameters { protocol_version: 4, ..Parameters::default() },
+        parameters: Parameters { protocol_version: 5, ..Parameters::default() },
     };
     let registry = bizra_monitoring::Registry::new();
     let metrics = LedgerMetrics::new(&registry).unwrap();
-    let ledger = Ledger::open(database.clone(), &genesis, policy, Digest::default(), metrics).unwrap();
+    let ledger = Ledger::open(database.clone(), &genesis, policy, GENESIS_HASH, metrics).unwrap();
     let (sender, batches) = mpsc::channel(capacity);
     let metrics = TransactionMetrics::new(&registry).unwrap();
     let (relay, relayed) = mpsc::unbounded_channel();
     let (role, follows) = watch::channel(Role::Orders);
-    let protocol = watch::Sender::new(Protocol::V4);
+    let protocol = watch::Sender::new(Protocol::V5);
     let pool = TransactionPool::start(
-        (chain(), Arc::new(|_| Digest([7; 32]))),
+        (chain(), Arc::new(|_| GENESIS_HASH)),
         LedgerReader::new(database.clone()),
         Outlets { consensus: sender, relay },
         (follows, protocol.subscribe()),
@@ -160,8 +164,14 @@ async fn results(events: &mut StreamEvents, count: usize) -> Vec<Result<(), Reje
 }
 
 fn outcome(height: u64, ids: &[TransactionId]) -> BlockOutcome {
-    let receipt =
-        |(index, &id): (u32, &TransactionId)| Receipt { id, height, index, failure: None, trace: TraceId::default() };
+    let receipt = |(index, &id): (u32, &TransactionId)| Receipt {
+        id,
+        height,
+        index,
+        failure: None,
+        failed_action: None,
+        trace: TraceId::default(),
+    };
     BlockOutcome {
         height: Height(height),
         hash: Digest([1; 32]),

@@ -49,11 +49,11 @@ impl FairQueue {
     }
 
     /// Counts a transaction that was sent without waiting.
-    pub(super) fn charge(&mut self, sender: Address) {
-        *self.usage.entry(sender).or_default() += 1;
+    pub(super) fn charge(&mut self, sender: Address, weight: usize) {
+        *self.usage.entry(sender).or_default() += weight;
     }
 
-    /// Takes up to `room` transactions, and continues up to `light_room` with those of light senders.
+    /// Takes transactions until they weigh `room`, and continues up to `light_room` with those of light senders.
     pub(super) fn take(&mut self, room: usize, light_room: usize) -> Vec<Outgoing> {
         let limit = |load: usize| if load < LIGHT_LOAD { light_room } else { room };
         let turn = |sender: &Address, usage: usize, line: &BTreeMap<u64, (u64, Outgoing)>| {
@@ -62,14 +62,17 @@ impl FairQueue {
         let usage = |sender: &Address| self.usage.get(sender).copied().unwrap_or_default();
         let mut turns: BinaryHeap<_> =
             self.waiting.iter().filter_map(|(sender, line)| turn(sender, usage(sender), line)).collect();
-        let mut taken = Vec::new();
+        let (mut taken, mut total) = (Vec::new(), 0);
         while let Some(Reverse((load, _, usage, sender))) = turns.pop()
-            && taken.len() < limit(load)
+            && total < limit(load)
             && let Some(line) = self.waiting.get_mut(&sender)
+            && let Some((_, (_, outgoing))) = line.pop_first()
         {
-            taken.extend(line.pop_first().map(|(_, (_, outgoing))| outgoing));
-            self.usage.insert(sender, usage + 1);
-            match turn(&sender, usage + 1, line) {
+            let weight = bizra_transaction::weight(&outgoing.bytes);
+            total += weight;
+            taken.push(outgoing);
+            self.usage.insert(sender, usage + weight);
+            match turn(&sender, usage + weight, line) {
                 Some(next) => turns.push(next),
                 None => drop(self.waiting.remove(&sender)),
             }

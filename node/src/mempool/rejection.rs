@@ -3,14 +3,15 @@
 //! The messages follow the retry rule ([`bizra_ledger::retry`]). Only `Expired` and `NonceTooLow` state that a
 //! transaction was not applied, and only [`super::standing`] creates them. No message suggests another nonce.
 
-use bizra_transaction::{ChainId, DecodeError};
+use bizra_simplex::types::Digest;
+use bizra_transaction::{ChainId, InvalidTransaction};
 
 /// Why a transaction was rejected, or dropped after admission.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejection {
     /// The bytes are not a transaction.
     #[error(transparent)]
-    Malformed(#[from] DecodeError),
+    Malformed(#[from] InvalidTransaction),
     /// It is meant for another chain.
     #[error("the transaction is for chain {found}, but this node is on chain {expected}")]
     WrongChain {
@@ -19,6 +20,18 @@ pub enum Rejection {
         /// The chain of this node.
         expected: ChainId,
     },
+    /// It is meant for another chain with the same ID.
+    #[error("the transaction names another genesis hash; this node's chain has {expected}")]
+    WrongGenesis {
+        /// The genesis hash of this node.
+        expected: Digest,
+    },
+    /// Too few of the sender's keys have signed.
+    #[error(
+        "too few of the sender's current keys have signed; look up the account's keys, and sign again in format 2 \
+         with the same nonce"
+    )]
+    Unauthorized,
     /// The signature is not valid for this sender and these bytes.
     #[error("the signature is not valid for this sender and transaction")]
     InvalidSignature,
@@ -135,8 +148,9 @@ impl Rejection {
     /// Stable name for clients and metrics.
     pub fn reason(&self) -> &'static str {
         match self {
-            Self::Malformed(error) => error.reason(),
-            Self::WrongChain { .. } => "WrongChain",
+            Self::Malformed(invalid) => invalid.error.reason(),
+            Self::WrongChain { .. } | Self::WrongGenesis { .. } => "WrongChain",
+            Self::Unauthorized => "Unauthorized",
             Self::InvalidSignature => "InvalidSignature",
             Self::InvalidProof => "InvalidProof",
             Self::SmallOrderSender => "SmallOrderSender",

@@ -7,9 +7,10 @@ use bizra_transaction::{Address, TransactionId};
 
 #[derive(Default)]
 struct Sender {
-    /// The id and fee of each pending transaction, by its nonce.
-    pending: BTreeMap<u64, (TransactionId, u64)>,
+    /// The ID, fee and weight of each pending transaction, by its nonce.
+    pending: BTreeMap<u64, (TransactionId, u64, usize)>,
     fees: u64,
+    weight: usize,
     /// All nonces from the account's nonce up to this one, exclusive, are taken.
     next: u64,
     /// True if nothing was pending at the last cleanup.
@@ -38,9 +39,9 @@ impl Senders {
         self.known.get(sender).is_some_and(|known| known.pending.contains_key(&nonce))
     }
 
-    /// The number of the sender's pending transactions.
+    /// The total weight of the sender's pending transactions.
     pub(super) fn count(&self, sender: &Address) -> usize {
-        self.known.get(sender).map_or(0, |known| known.pending.len())
+        self.known.get(sender).map_or(0, |known| known.weight)
     }
 
     /// The number of senders with pending transactions.
@@ -51,7 +52,7 @@ impl Senders {
     /// The sender's pending transactions with this nonce or a higher one.
     pub(super) fn ids_from(&self, sender: &Address, nonce: u64) -> Vec<TransactionId> {
         let pending = self.known.get(sender).into_iter().flat_map(|known| known.pending.range(nonce..));
-        pending.map(|(_, (id, _))| *id).collect()
+        pending.map(|(_, (id, ..))| *id).collect()
     }
 
     /// Total fees of the sender's pending transactions, in base units.
@@ -60,10 +61,11 @@ impl Senders {
     }
 
     /// Adds the transaction whose nonce is next.
-    pub(super) fn insert(&mut self, sender: Address, nonce: u64, id: TransactionId, fee: u64) {
+    pub(super) fn insert(&mut self, sender: Address, nonce: u64, id: TransactionId, fee: u64, weight: usize) {
         let known = self.known.entry(sender).or_default();
         self.active += usize::from(known.pending.is_empty());
-        known.pending.insert(nonce, (id, fee));
+        known.pending.insert(nonce, (id, fee, weight));
+        known.weight += weight;
         known.fees = known.fees.saturating_add(fee);
         known.next = nonce.saturating_add(1);
         known.idle = false;
@@ -72,9 +74,10 @@ impl Senders {
     /// Removes a pending transaction. Its nonce becomes free unless it was consumed.
     pub(super) fn remove(&mut self, sender: &Address, nonce: u64, nonce_used: bool) {
         let Some(known) = self.known.get_mut(sender) else { return };
-        let Some((_, fee)) = known.pending.remove(&nonce) else { return };
+        let Some((_, fee, weight)) = known.pending.remove(&nonce) else { return };
         self.active -= usize::from(known.pending.is_empty());
         known.fees = known.fees.saturating_sub(fee);
+        known.weight -= weight;
         if !nonce_used {
             known.next = known.next.min(nonce);
         }
@@ -98,14 +101,14 @@ mod tests {
     fn the_next_nonce_accounts_for_pending_and_finalized_transactions() {
         let mut senders = Senders::default();
         assert_eq!(senders.next(&SENDER, 5), 5);
-        (5..8).for_each(|nonce| senders.insert(SENDER, nonce, ID, 2));
+        (5..8).for_each(|nonce| senders.insert(SENDER, nonce, ID, 2, 1));
         assert_eq!((senders.next(&SENDER, 5), senders.fees(&SENDER)), (8, 6));
         senders.remove(&SENDER, 5, true);
         assert_eq!(senders.next(&SENDER, 5), 8, "the account was read before the block");
         // A dropped transaction frees its nonce.
         senders.remove(&SENDER, 6, false);
         assert_eq!((senders.next(&SENDER, 6), senders.is_taken(&SENDER, 7)), (6, true));
-        senders.insert(SENDER, 6, ID, 2);
+        senders.insert(SENDER, 6, ID, 2, 1);
         assert_eq!(senders.next(&SENDER, 6), 8);
         assert_eq!(senders.next(&SENDER, 20), 20, "others order this sender's transactions as well");
     }
@@ -113,7 +116,7 @@ mod tests {
     #[test]
     fn an_idle_sender_is_evicted_after_two_cleanups() {
         let mut senders = Senders::default();
-        senders.insert(SENDER, 0, ID, 0);
+        senders.insert(SENDER, 0, ID, 0, 1);
         senders.evict_idle();
         senders.remove(&SENDER, 0, true);
         senders.evict_idle();

@@ -19,7 +19,7 @@ use crate::state::Account;
 /// How long a transaction waits for the ones before it.
 pub(super) const HELD_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// Maximum held transactions per sender and in total, at most 708 bytes each.
+/// Maximum held transactions per sender, and their maximum total weight, of at most 708 bytes per unit.
 const HELD_PER_SENDER_MAX: usize = 1_024;
 const HELD_MAX: usize = 131_072;
 
@@ -60,7 +60,7 @@ pub(super) struct Round<'a> {
 pub(super) struct Sequencer {
     /// By sender, nonce and arrival.
     held: HashMap<Address, BTreeMap<(u64, u64), Held>>,
-    count: usize,
+    weight: usize,
     arrivals: u64,
 }
 
@@ -98,7 +98,7 @@ impl Sequencer {
             let next = round.pending.senders().next(sender, account.nonce);
             let Some(first) = held.first_entry().filter(|first| first.key().0 <= next) else { return };
             let submission = first.remove().submission;
-            self.count -= 1;
+            self.weight -= submission.validated.weight;
             if held.is_empty() {
                 self.held.remove(sender);
             }
@@ -109,11 +109,11 @@ impl Sequencer {
 
     fn hold(&mut self, submission: Submission, expected: u64, round: &mut Round<'_>) {
         let Validated { sender, nonce, .. } = submission.validated;
-        let share = if self.count < HELD_SHARED_MAX { HELD_PER_SENDER_MAX } else { SENDER_SHARE_MIN };
-        if self.count >= HELD_MAX || self.count(&sender) >= share {
+        let share = if self.weight < HELD_SHARED_MAX { HELD_PER_SENDER_MAX } else { SENDER_SHARE_MIN };
+        if self.weight >= HELD_MAX || self.count(&sender) >= share {
             return round.settle(submission, Decision::Reject(Rejection::NonceTooHigh { expected }));
         }
-        self.count += 1;
+        self.weight += submission.validated.weight;
         self.arrivals += 1;
         // The copy releases the buffer of the whole request.
         let submission = Submission { bytes: Bytes::copy_from_slice(&submission.bytes), ..submission };
@@ -127,7 +127,7 @@ impl Sequencer {
         let is_over = |held: &Held| reason.is_some() || now.saturating_duration_since(held.since) >= HELD_TIME_MAX;
         for (sender, held) in &mut self.held {
             for (_, Held { submission, expected, .. }) in held.extract_if(.., |_, held| is_over(held)) {
-                self.count -= 1;
+                self.weight -= submission.validated.weight;
                 let expected = round.pending.senders().next(sender, expected);
                 let rejection = reason.cloned().unwrap_or(Rejection::NonceTooHigh { expected });
                 round.settle(submission, Decision::Reject(rejection));

@@ -77,6 +77,7 @@ fn decide(
                 Skip::UnknownSender => Rejection::UnknownSender,
                 Skip::FeeTooLow => Rejection::FeeTooLow { minimum: shared.ledger.policy()?.minimum_fee },
                 Skip::Busy => Rejection::Busy,
+                Skip::Unauthorized => Rejection::Unauthorized,
                 // The ledger does not confirm these, or the transaction would not be open.
                 Skip::Known | Skip::Used | Skip::Expired | Skip::Early => Rejection::TimedOut,
             }),

@@ -11,7 +11,7 @@ use std::collections::hash_map::Entry;
 use std::sync::{Mutex, PoisonError};
 
 use ahash::{HashMap, HashMapExt as _};
-use bizra_transaction::{Debit, Transaction};
+use bizra_transaction::{Address, Debit, Transaction};
 use curve25519_dalek::constants::ED25519_BASEPOINT_POINT;
 use curve25519_dalek::edwards::{CompressedEdwardsY, EdwardsPoint};
 use curve25519_dalek::scalar::Scalar;
@@ -39,6 +39,8 @@ const KEYS_MAX: usize = 65_536;
 /// A signature prepared for verification, with all message-dependent values computed.
 #[derive(Clone, Debug)]
 pub(super) struct Item<'a> {
+    /// The position of its transaction in the round or the payload.
+    pub(super) place: usize,
     sender: [u8; 32],
     signature: [u8; 64],
     message: [&'a [u8]; 2],
@@ -46,16 +48,17 @@ pub(super) struct Item<'a> {
     challenge: Scalar,
 }
 
-impl<'a, A: Debit> From<Transaction<'a, A>> for Item<'a> {
-    fn from(transaction: Transaction<'a, A>) -> Self {
-        let (sender, signature, message) = (transaction.sender.0, transaction.signature, transaction.signed_message());
-        let mut hash = Sha512::new();
-        hash.update(commitment(&signature));
-        hash.update(sender);
-        for part in message {
-            hash.update(part);
-        }
-        Self { sender, signature, message, challenge: Scalar::from_hash(hash) }
+impl<'a> Item<'a> {
+    /// Prepares every signature of the transaction at `place`.
+    pub(super) fn all<A: Debit>(transaction: &Transaction<'a, A>, place: usize) -> impl Iterator<Item = Self> {
+        let message = transaction.signed_message();
+        transaction.signatures().map(move |(Address(sender), signature)| {
+            let mut hash = Sha512::new_with_prefix(commitment(&signature)).chain_update(sender);
+            for part in message {
+                hash.update(part);
+            }
+            Self { place, sender, signature, message, challenge: Scalar::from_hash(hash) }
+        })
     }
 }
 

@@ -25,7 +25,7 @@ fn with(bytes: &[u8], sender: [u8; 32], signature: impl FnOnce(&Transaction<'_>)
 }
 
 fn item(bytes: &[u8]) -> Item<'_> {
-    Item::from(Transaction::decode(bytes).unwrap())
+    Item::all(&Transaction::decode(bytes).unwrap(), 0).next().unwrap()
 }
 
 /// Asserts that batch verification, alone and with a valid signature, agrees with zebra on this signature.

@@ -101,7 +101,7 @@ impl PayloadVerifier {
         if let [(payload, range)] = group {
             let invalid = items.get(range.clone()).map(|items| self.signatures.find_invalid(items)).unwrap_or_default();
             if let (Some(index), Some(result)) = (invalid.first(), results.get_mut(*payload)) {
-                *result = Err(PayloadError::InvalidSignature { index: *index as u32 });
+                *result = Err(PayloadError::InvalidSignature { index: items[range.start + index].place as u32 });
             }
             return;
         }
@@ -130,7 +130,7 @@ fn collect_items<'a>(
             return Err(PayloadError::WrongChain { index, chain: transaction.terms.chain });
         }
         if chain.is_signed() {
-            items.push(Item::from(transaction));
+            items.extend(Item::all(&transaction, index as usize));
         }
     }
     Ok(())

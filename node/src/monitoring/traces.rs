@@ -342,6 +342,7 @@ mod tests {
             height: 7,
             index: 0,
             failure: None,
+            failed_action: None,
             trace: TraceId([number; 16]),
         };
         Arc::new(BlockOutcome {

@@ -243,8 +243,8 @@ fn compare_past(reader: &LedgerReader, events: &EventLog, height: u64) -> Result
             EventData::TransactionFailed { failure, .. } => Some(failure),
             _ => continue,
         };
-        if let Some(TransactionRef { id, index, trace }) = transaction {
-            receipts.push(Receipt { id, height, index, failure, trace });
+        if let Some(TransactionRef { id, index, action: failed_action, trace }) = transaction {
+            receipts.push(Receipt { id, height, index, failure, failed_action, trace });
         }
     }
     if reader.has_receipts(height, &receipts)? {

@@ -1,7 +1,10 @@
 //! Checks conservation of funds (H4) on a real database: balances, stakes, the fee pool and slashed funds must add up
-//! to the supply.
+//! to the supply, and the holdings of each asset to its supply (A4).
 
-use bizra_ledger::{Account, Domain, Stake};
+use std::collections::BTreeMap;
+
+use bizra_ledger::{Account, Asset, Domain, Holding, Stake};
+use bizra_transaction::AssetId;
 
 use super::reader::{LedgerReader, Totals};
 use crate::storage::{Database, Family, StorageError};
@@ -33,6 +36,14 @@ pub enum ConservationError {
         .0.totals.supply
     )]
     NotConserved(Conservation),
+    /// An asset's holdings do not add up to its supply.
+    #[error("the holdings of asset {asset} differ from its supply by {surplus}")]
+    AssetNotConserved {
+        /// The asset.
+        asset: AssetId,
+        /// The holdings minus the supply, in base units.
+        surplus: i128,
+    },
 }
 
 /// Adds up every account. Scans the whole column family, so use it only on a database that no node is running on.
@@ -44,12 +55,24 @@ pub fn verify_conservation(database: &Database) -> Result<Conservation, Conserva
         sums.accounts += 1;
         sums.balances += u128::from(Account::decode(&value)?.balance);
     }
+    let mut surpluses = BTreeMap::<AssetId, i128>::new();
     for item in super::state_entries::stored(database)? {
         let (key, value) = item?;
         if key.0[0] == Domain::Stake as u8 {
             let Stake { reserved, unbonding } = Stake::decode(&value)?;
             sums.stakes += u128::from(reserved) + unbonding.iter().map(|part| u128::from(part.amount)).sum::<u128>();
+        } else if key.0[0] == Domain::Holding as u8 {
+            let Holding { asset, balance, .. } = Holding::decode(&value)?;
+            *surpluses.entry(asset).or_default() += i128::from(balance);
+        } else if key.0[0] == Domain::Asset as u8
+            && let Some(number) = key.0.last_chunk()
+        {
+            *surpluses.entry(AssetId(u32::from_be_bytes(*number))).or_default() -=
+                i128::from(Asset::decode(&value)?.supply);
         }
+    }
+    if let Some((asset, surplus)) = surpluses.into_iter().find(|(_, surplus)| *surplus != 0) {
+        return Err(ConservationError::AssetNotConserved { asset, surplus });
     }
     let held = sums.balances + sums.stakes + u128::from(totals.fees) + u128::from(totals.slashed);
     if held == u128::from(totals.supply) && sums.stakes == u128::from(totals.staked) {

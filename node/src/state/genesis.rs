@@ -30,7 +30,7 @@ fn state(genesis: &Genesis) -> Result<(State, Vec<(Address, Account)>), LedgerEr
         let read = || Some((Address(decode_hex(&account.address)?), account.balance()?));
         let (address, balance) = read().ok_or_else(|| invalid(format!("account {} is malformed", account.address)))?;
         supply = supply.checked_add(balance).ok_or_else(invalid_supply)?;
-        accounts.push((address, Account { balance, nonce: 0 }));
+        accounts.push((address, Account { balance, ..Account::default() }));
     }
     genesis.parameters.check().map_err(|error| invalid(error.to_string()))?;
     let next_cutoff = genesis.parameters.epoch_blocks;

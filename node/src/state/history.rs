@@ -21,7 +21,7 @@ const ABSENT: u16 = u16::MAX;
 pub(super) enum Value {
     /// No entry.
     Absent,
-    /// An account. Most entries are accounts, so this variant avoids an allocation.
+    /// An account or a holding. Most entries have this size, so this variant avoids an allocation.
     Account([u8; Account::BYTES]),
     /// Any other entry.
     Entry(Vec<u8>),
@@ -34,7 +34,7 @@ impl Value {
     }
 
     pub(super) fn entry(value: Option<Vec<u8>>) -> Self {
-        value.map_or(Self::Absent, Self::Entry)
+        value.map_or(Self::Absent, |bytes| bytes.try_into().map_or_else(Self::Entry, Self::Account))
     }
 
     pub(super) fn bytes(&self) -> Option<&[u8]> {
@@ -67,6 +67,17 @@ pub(super) struct Change {
     pub(super) key: EntryKey,
     pub(super) height: u64,
     pub(super) old: Value,
+}
+
+impl Change {
+    /// Sorts by key and height.
+    pub(super) fn sort(changes: &mut [Self]) {
+        // Numbers compare much faster than keys, and the first bytes nearly always differ.
+        let prefix = |change: &Self| change.key.0.first_chunk().map(|bytes| u64::from_be_bytes(*bytes));
+        changes.sort_unstable_by(|one, other| {
+            prefix(one).cmp(&prefix(other)).then_with(|| (&one.key, one.height).cmp(&(&other.key, other.height)))
+        });
+    }
 }
 
 pub(super) fn log_key(height: u64) -> [u8; 9] {
@@ -109,11 +120,7 @@ pub(super) fn write_history(
     checkpoint: u64,
     changes: &mut [Change],
 ) -> Result<(), StorageError> {
-    // Numbers compare much faster than keys, and the first bytes nearly always differ.
-    let prefix = |change: &Change| change.key.0.first_chunk().map(|bytes| u64::from_be_bytes(*bytes));
-    changes.sort_unstable_by(|one, other| {
-        prefix(one).cmp(&prefix(other)).then_with(|| (&one.key, one.height).cmp(&(&other.key, other.height)))
-    });
+    Change::sort(changes);
     let mut run = Run::default();
     for group in changes.chunk_by(|first, second| first.key == second.key) {
         let Some(Change { key, .. }) = group.first() else { continue };

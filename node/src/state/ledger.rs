@@ -133,7 +133,7 @@ impl Ledger {
         let (state, registry) = match database.get(Family::Ledger, STATE_KEY)? {
             Some(bytes) => {
                 let state = genesis::existing_state(&bytes, genesis)?;
-                (state, Registry::load(&genesis.parameters, super::state_entries::stored(&database)?)?)
+                (state, Registry::load(&genesis.parameters, super::state_entries::without_holdings(&database)?)?)
             }
             None => genesis::write(&database, genesis, policy, genesis_hash)?,
         };

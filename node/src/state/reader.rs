@@ -1,13 +1,14 @@
 //! Reads of the ledger as of the last committed block. Cheap to clone; safe from any thread.
 
 use bizra_ledger::{
-    Account, Ballots, Domain, EntryKey, Receipt, Stake, StakeTotals, Standing, Validator, ValidatorSetRecord,
+    Account, Asset, Ballots, Domain, EntryKey, Holding, Receipt, Stake, StakeTotals, Standing, Validator,
+    ValidatorSetRecord,
 };
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::{Checkpoint, Turns};
-use bizra_transaction::{Address, TransactionId};
+use bizra_transaction::{Address, AssetId, KeyList, TransactionId};
 
 use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, summary_key};
 use super::failures;
@@ -122,6 +123,45 @@ impl LedgerReader {
     pub fn account(&self, address: &Address, height: Option<u64>) -> Result<AtHeight<Account>, StorageError> {
         let found = self.entry(&EntryKey::of(Domain::Account, *address), height)?;
         found.try_map(|value| value.map_or(Ok(Account::default()), |bytes| Account::decode(&bytes)))
+    }
+
+    /// An account's keys as of a height, by default the last executed one.
+    pub fn keys(&self, address: &Address, height: Option<u64>) -> Result<AtHeight<KeyList>, StorageError> {
+        self.entry(&EntryKey::of(Domain::Keys, *address), height)?
+            .try_map(|value| bizra_ledger::decode_keys(*address, value))
+    }
+
+    /// True if these signers may currently act for the account.
+    pub fn is_authorized(&self, account: (Address, Account), signers: &[Address]) -> Result<bool, StorageError> {
+        bizra_ledger::is_authorized(account, signers, |key| self.database.get(Family::State, &key.0))
+    }
+
+    /// An asset as of a height, by default the last executed one.
+    pub fn asset(&self, id: AssetId, height: Option<u64>) -> Result<AtHeight<Option<Asset>>, StorageError> {
+        self.entry(&Asset::key(id), height)?.try_map(|value| value.as_deref().map(Asset::decode).transpose())
+    }
+
+    /// Assets at the last executed height, up to the first that does not exist.
+    pub fn assets(&self, ids: impl Iterator<Item = AssetId>) -> Result<AtHeight<Vec<(AssetId, Asset)>>, StorageError> {
+        let (mut assets, height) = (Vec::new(), self.totals()?.height);
+        for id in ids {
+            match self.asset(id, Some(height))? {
+                AtHeight::Found(Some(asset), _) => assets.push((id, asset)),
+                end => return end.try_map(|_| Ok(assets)),
+            }
+        }
+        Ok(AtHeight::Found(assets, height))
+    }
+
+    /// A holding as of a height, by default the last executed one.
+    pub fn holding(
+        &self,
+        id: AssetId,
+        holder: Address,
+        height: Option<u64>,
+    ) -> Result<AtHeight<Holding>, StorageError> {
+        let found = self.entry(&Holding::key(id, holder), height)?;
+        found.try_map(|value| value.map_or(Ok(Holding::empty(id)), |bytes| Holding::decode(&bytes)))
     }
 
     /// The state of a validator's owner as of a height, by default the last executed one.

@@ -1,7 +1,7 @@
 //! Encodings of the state's column families: fixed-width and big-endian. A decoding failure means corruption.
 
 use bizra_ledger::{Failure, Receipt, StakeTotals};
-use bizra_transaction::{ChainId, TraceId, TransactionId};
+use bizra_transaction::{ACTIONS_MAX, ChainId, FORMAT_2_MAX_BYTES, TraceId, TransactionId};
 
 use crate::storage::{Fields, RECEIPT_BYTES, StorageError};
 
@@ -30,6 +30,10 @@ pub(super) fn superseded_key(height: u64, id: &TransactionId) -> Vec<u8> {
 
 /// Prefix of [`superseded_key`].
 pub(super) const SUPERSEDED: u8 = b'x';
+
+/// Bits of a stored length that hold the length. The others hold the index of the failed action plus 1, or 0.
+const LENGTH_BITS: u32 = 11;
+const _: () = assert!(FORMAT_2_MAX_BYTES < 1 << LENGTH_BITS && ACTIONS_MAX < 1 << (u16::BITS - LENGTH_BITS));
 
 /// The receipt of a finalized transaction and the location of its bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +74,8 @@ impl TransactionRecord {
         bytes[13..29].copy_from_slice(&self.receipt.trace.0);
         bytes[29..31].copy_from_slice(&self.batch.to_be_bytes());
         bytes[31..35].copy_from_slice(&self.offset.to_be_bytes());
-        bytes[35..].copy_from_slice(&self.length.to_be_bytes());
+        let action = self.receipt.failed_action.map_or(0, |index| u16::from(index) + 1);
+        bytes[35..].copy_from_slice(&(action << LENGTH_BITS | self.length).to_be_bytes());
         bytes
     }
 
@@ -91,9 +96,10 @@ impl TransactionRecord {
             let trace = TraceId(fields.take()?);
             let batch = fields.u16()?;
             let offset = fields.u32()?;
-            let length = fields.u16()?;
+            let packed = fields.u16()?;
+            let (length, failed_action) = (packed % (1 << LENGTH_BITS), ((packed >> LENGTH_BITS) as u8).checked_sub(1));
             fields.end()?;
-            Some(Self { receipt: Receipt { id, height, index, failure, trace }, batch, offset, length })
+            Some(Self { receipt: Receipt { id, height, index, failure, failed_action, trace }, batch, offset, length })
         };
         read().ok_or_else(|| corrupt("a receipt"))
     }
@@ -140,13 +146,20 @@ mod tests {
 
     #[test]
     fn records_survive_a_round_trip_and_reject_other_lengths() {
-        let account = Account { balance: 3, nonce: u64::MAX };
+        let account = Account { balance: 3, nonce: u64::MAX >> 1, has_keys: true };
         assert_eq!(Account::decode(&account.encode()).unwrap(), account);
         assert!(Account::decode(&[0; 15]).is_err());
 
         for failure in Failure::ALL.map(Some).into_iter().chain([None]) {
             let id = TransactionId([1; 32]);
-            let receipt = Receipt { id, height: 9, index: 4, failure, trace: TraceId([7; 16]) };
+            let receipt = Receipt {
+                id,
+                height: 9,
+                index: 4,
+                failure,
+                failed_action: failure.map(|code| code as u8 % 16),
+                trace: TraceId([7; 16]),
+            };
             let record = TransactionRecord { receipt, batch: 3, offset: 70_000, length: 256 };
             assert_eq!(TransactionRecord::decode(id, &record.encode()).unwrap(), record);
         }

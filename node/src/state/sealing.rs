@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use ahash::HashSet;
-use bizra_ledger::{
-    Account, BlockAccounts, Domain, Entries as _, EntryKey, LATTICE_BYTES, LtHash, RECENT_BLOCKS, merkle,
-};
+use bizra_ledger::{Account, BlockAccounts, Domain, EntryKey, LATTICE_BYTES, LtHash, RECENT_BLOCKS, Touched, merkle};
 use bizra_simplex::Checkpoint;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::{Digest, Height};
@@ -128,17 +126,18 @@ impl Ledger {
     /// The lattice hash over all entries after the executed block.
     fn lattice(&self) -> Result<LtHash, StorageError> {
         let mut accounts = BlockAccounts::default();
-        let slot_of = |key: &EntryKey| key.account().map(|address| accounts.mention(address));
-        let slots: Vec<_> = self.unsealed.changed.iter().map(slot_of).collect();
-        accounts::load(&mut accounts, &self.unwritten, &self.database)?;
-        let mut entries = Vec::with_capacity(slots.len());
-        for (key, slot) in self.unsealed.changed.iter().zip(slots) {
-            let now = match slot {
-                Some(slot) => Value::account(accounts.get(slot)),
-                None => Value::entry(self.entries.get(key)?),
-            };
-            entries.push((key, now));
+        let mut others = Vec::new();
+        for key in &self.unsealed.changed {
+            match key.account() {
+                Some(address) => _ = accounts.mention(address),
+                None => others.push(*key),
+            }
         }
+        accounts::load(&mut accounts, &self.unwritten, &self.database)?;
+        let entry =
+            |touched: &Touched| (EntryKey::of(Domain::Account, touched.address), Value::account(touched.account));
+        let mut entries: Vec<_> = accounts.touched().iter().map(entry).collect();
+        entries.extend(others.iter().copied().zip(self.entries.get_many(&others)?));
         let mut lattice = self.unsealed.lattice.clone();
         update(&mut lattice, &entries, |sum, (key, now)| now.bytes().into_iter().for_each(|bytes| sum.add(key, bytes)));
         Ok(lattice)

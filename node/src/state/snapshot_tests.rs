@@ -4,7 +4,7 @@ use super::*;
 use crate::state::{Section, SnapshotItem, put_items, read_snapshot, seal_snapshot};
 use crate::storage::StorageError;
 
-fn snapshot(database: &Database, cutoff: u64) -> Vec<SnapshotItem> {
+pub(super) fn snapshot(database: &Database, cutoff: u64) -> Vec<SnapshotItem> {
     let mut items = Vec::new();
     let take = |item| {
         items.push(item);
@@ -109,7 +109,7 @@ fn a_ledger_from_a_snapshot_matches_one_that_executed_every_block() {
 }
 
 /// Imports the items in several writes, last ones first.
-fn import(items: &[SnapshotItem]) -> (tempfile::TempDir, Database) {
+pub(super) fn import(items: &[SnapshotItem]) -> (tempfile::TempDir, Database) {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path()).unwrap();
     for chunk in items.rchunks(7) {

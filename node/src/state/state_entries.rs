@@ -1,51 +1,52 @@
-//! Reads and changes state entries other than accounts. They are few, so they are read on demand.
+//! Reads and changes state entries other than accounts. A block's assets and holdings are read together in advance.
+//! The other entries are few, so they are read on demand.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::hash_map::Entry;
 
-use bizra_ledger::{Entries, EntryKey};
+use ahash::HashMap;
+use bizra_ledger::{Domain, Entries, EntryKey};
 
 use super::history::{Change, Value};
 use crate::storage::{Database, Family, StorageError, Writes};
 
-/// The value of an entry, if there is one.
-type Stored = Option<Vec<u8>>;
-
 /// The entries as of the executing transaction: the block's changes, layered over unwritten changes, over the database.
 pub(super) struct StateEntries {
     database: Database,
-    unwritten: HashMap<EntryKey, Stored>,
-    /// Value before the block and now.
-    block: BTreeMap<EntryKey, (Stored, Stored)>,
+    unwritten: HashMap<EntryKey, Value>,
+    /// The value before the block and now, of each entry that the block has prefetched or set.
+    block: HashMap<EntryKey, (Value, Value)>,
 }
 
 impl StateEntries {
     pub(super) fn new(database: Database) -> Self {
-        Self { database, unwritten: HashMap::new(), block: BTreeMap::new() }
+        Self { database, unwritten: HashMap::default(), block: HashMap::default() }
     }
 
-    /// The current values of the entries that the block has set.
+    /// The current values of the entries that the block has touched, in no particular order.
     pub(super) fn new_entries(&self) -> impl Iterator<Item = (&EntryKey, &[u8])> {
-        self.block.iter().filter_map(|(key, (_, now))| Some((key, now.as_deref()?)))
+        self.block.iter().filter_map(|(key, (_, now))| Some((key, now.bytes()?)))
     }
 
-    /// Adds the block's changes to the turn's writes, and the previous values to the block's log.
+    /// Adds the block's changes to the turn's writes, and the previous values to the block's log in key order.
     pub(super) fn write(
         &mut self,
         writes: &mut Writes<'_>,
         height: u64,
         changes: &mut Vec<Change>,
     ) -> Result<(), StorageError> {
-        for (key, (before, now)) in std::mem::take(&mut self.block) {
-            if before == now {
+        let first = changes.len();
+        for (key, (old, now)) in std::mem::take(&mut self.block) {
+            if old == now {
                 continue;
             }
-            match &now {
+            match now.bytes() {
                 Some(value) => writes.put(Family::State, &key.0, value)?,
                 None => writes.delete(Family::State, &key.0)?,
             }
-            changes.push(Change { key, height, old: Value::entry(before) });
+            changes.push(Change { key, height, old });
             self.unwritten.insert(key, now);
         }
+        Change::sort(&mut changes[first..]);
         Ok(())
     }
 
@@ -53,34 +54,61 @@ impl StateEntries {
     pub(super) fn clear(&mut self) {
         self.unwritten.clear();
     }
+
+    /// Reads the current values of many entries, in the order of the keys.
+    pub(super) fn get_many(&self, keys: &[EntryKey]) -> Result<Vec<Value>, StorageError> {
+        let stored = self.database.get_many(Family::State, keys.iter().map(|key| key.0.as_slice()))?;
+        let current = |(key, stored)| self.in_memory(key).cloned().unwrap_or_else(|| Value::entry(stored));
+        Ok(keys.iter().zip(stored).map(current).collect())
+    }
+
+    fn in_memory(&self, key: &EntryKey) -> Option<&Value> {
+        self.block.get(key).map(|(_, now)| now).or_else(|| self.unwritten.get(key))
+    }
 }
 
 impl Entries for StateEntries {
     fn get(&self, key: &EntryKey) -> Result<Option<Vec<u8>>, StorageError> {
-        if let Some((_, now)) = self.block.get(key) {
-            return Ok(now.clone());
-        }
-        match self.unwritten.get(key) {
-            Some(value) => Ok(value.clone()),
+        match self.in_memory(key) {
+            Some(value) => Ok(value.bytes().map(<[u8]>::to_vec)),
             None => self.database.get(Family::State, &key.0),
         }
     }
 
     fn set(&mut self, key: EntryKey, value: Option<Vec<u8>>) -> Result<(), StorageError> {
-        let before = match self.block.get(&key) {
-            Some((before, _)) => before.clone(),
-            None => self.get(&key)?,
-        };
-        self.block.insert(key, (before, value));
+        if let Some((_, now)) = self.block.get_mut(&key) {
+            *now = Value::entry(value);
+        } else {
+            self.block.insert(key, (Value::entry(self.get(&key)?), Value::entry(value)));
+        }
+        Ok(())
+    }
+
+    fn prefetch(&mut self, keys: &[EntryKey]) -> Result<(), StorageError> {
+        self.block.reserve(keys.len());
+        for (key, value) in keys.iter().zip(self.get_many(keys)?) {
+            if let Entry::Vacant(entry) = self.block.entry(*key) {
+                entry.insert((value.clone(), value));
+            }
+        }
         Ok(())
     }
 }
 
+type StoredEntry = Result<(EntryKey, Vec<u8>), StorageError>;
+
 /// All stored entries, in key order.
-pub(super) fn stored(
-    database: &Database,
-) -> Result<impl Iterator<Item = Result<(EntryKey, Vec<u8>), StorageError>> + '_, StorageError> {
-    Ok(database.scan(Family::State, &[])?.map(|item| {
+pub(super) fn stored(database: &Database) -> Result<impl Iterator<Item = StoredEntry> + '_, StorageError> {
+    scan(database, &[])
+}
+
+/// Like [`stored`], without the holdings, of which there can be millions.
+pub(super) fn without_holdings(database: &Database) -> Result<impl Iterator<Item = StoredEntry> + '_, StorageError> {
+    scan(database, &[Domain::Holding as u8 + 1])
+}
+
+fn scan<'a>(database: &'a Database, from: &'a [u8]) -> Result<impl Iterator<Item = StoredEntry> + 'a, StorageError> {
+    Ok(database.scan(Family::State, from)?.map(|item| {
         let (key, value) = item?;
         let key = <[u8; EntryKey::BYTES]>::try_from(&*key)
             .map_err(|_| StorageError::Corrupt("the key of a state entry has the wrong length".to_owned()))?;

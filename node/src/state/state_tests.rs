@@ -26,6 +26,7 @@ use crate::golden::assert_golden;
 use crate::storage::{Database, Family};
 
 mod account_limit;
+mod assets;
 mod deferred;
 mod protocol;
 mod reputation;

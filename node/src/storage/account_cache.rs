@@ -1,21 +1,30 @@
-//! The latest values of the accounts that were written since the database was opened (ADR 0068).
+//! The latest values of the accounts and holdings that were written since the database was opened (ADR 0068).
 //!
 //! Every write of an account passes through the cache, and only writes fill it. A cached value is therefore never
 //! stale, and queries cannot evict the accounts that execution needs.
 
 use ahash::{HashMap, RandomState};
-use bizra_ledger::Account;
+use bizra_ledger::{Account, Domain, EntryKey};
 
-type Address = [u8; 32];
+use super::Family;
+
+/// Returns the key in the cache, if the cache holds entries of this kind.
+pub(super) fn cache_key(family: Family, key: &[u8]) -> Option<EntryKey> {
+    match family {
+        Family::Accounts => Some(EntryKey::new(Domain::Account, key.try_into().ok()?)),
+        Family::State if key.first() == Some(&(Domain::Holding as u8)) => key.try_into().ok().map(EntryKey),
+        _ => None,
+    }
+}
 
 /// Votes would wait while a single table of this size grows.
 const SHARDS: usize = 1_024;
 
-/// What a hash table with 2,048 buckets holds. All shards together hold 1.8 million accounts in 98 MiB.
+/// What a hash table with 2,048 buckets holds. All shards together hold 1.8 million entries in 100 MiB.
 const SHARD_ACCOUNTS_MAX: usize = 1_792;
 
 pub(super) struct AccountCache {
-    shards: Vec<HashMap<Address, [u8; Account::BYTES]>>,
+    shards: Vec<HashMap<EntryKey, [u8; Account::BYTES]>>,
     /// Senders choose their recipients' addresses, but must not be able to choose a shard.
     hasher: RandomState,
 }
@@ -27,27 +36,25 @@ impl Default for AccountCache {
 }
 
 impl AccountCache {
-    fn shard_of(&self, address: &Address) -> usize {
-        self.hasher.hash_one(address) as usize % SHARDS
+    fn shard_of(&self, key: &EntryKey) -> usize {
+        self.hasher.hash_one(key) as usize % SHARDS
     }
 
-    pub(super) fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        let address: &Address = key.try_into().ok()?;
-        Some(self.shards[self.shard_of(address)].get(address)?)
+    pub(super) fn get(&self, key: &EntryKey) -> Option<&[u8]> {
+        Some(self.shards[self.shard_of(key)].get(key)?)
     }
 
     /// Records a write or a deletion. A full shard is emptied, and its busy accounts return with their next write.
-    pub(super) fn update(&mut self, key: &[u8], value: Option<&[u8]>) {
-        let Ok(address) = Address::try_from(key) else { return };
-        let index = self.shard_of(&address);
+    pub(super) fn update(&mut self, key: &EntryKey, value: Option<&[u8]>) {
+        let index = self.shard_of(key);
         let shard = &mut self.shards[index];
         if let Some(account) = value.and_then(|value| value.try_into().ok()) {
             if shard.len() >= SHARD_ACCOUNTS_MAX {
                 shard.clear();
             }
-            shard.insert(address, account);
+            shard.insert(*key, account);
         } else {
-            shard.remove(&address);
+            shard.remove(key);
         }
     }
 }
@@ -55,12 +62,13 @@ impl AccountCache {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::super::{Database, Family};
+    use super::super::Database;
     use super::*;
 
     #[test]
     fn the_cache_holds_a_million_accounts_and_stays_bounded_beyond_its_limit() {
-        let (mut cache, key) = (AccountCache::default(), |number: u128| [number.to_be_bytes(); 2].concat());
+        let (mut cache, key) =
+            (AccountCache::default(), |number: u128| EntryKey::numbered(Domain::Account, number as u64));
         for number in 0..2_000_000 {
             cache.update(&key(number), Some(&number.to_be_bytes()));
             if number == 1_000_000 {
@@ -72,7 +80,12 @@ mod tests {
 
     #[test]
     fn every_kind_of_write_replaces_a_cached_account_unless_it_is_not_committed() {
-        let (folder, address) = (tempfile::tempdir().unwrap(), [7; 32]);
+        check_writes(Family::Accounts, &[7; 32]);
+        check_writes(Family::State, &EntryKey::new(Domain::Holding, [7; 32]).0);
+    }
+
+    fn check_writes(family: Family, key: &[u8]) {
+        let folder = tempfile::tempdir().unwrap();
         let database = Database::open(folder.path()).unwrap();
         let due = || {
             let mut writes = database.writes_deferring_effects();
@@ -84,12 +97,12 @@ mod tests {
             for value in values {
                 let mut writes = begin();
                 match value {
-                    Some(value) => writes.put(Family::Accounts, &address, value).unwrap(),
-                    None => writes.delete(Family::Accounts, &address).unwrap(),
+                    Some(value) => writes.put(family, key, value).unwrap(),
+                    None => writes.delete(family, key).unwrap(),
                 }
                 writes.commit_unsynced().unwrap();
-                begin().put(Family::Accounts, &address, &[9; 16]).unwrap();
-                assert_eq!(database.get(Family::Accounts, &address).unwrap().as_deref(), value);
+                begin().put(family, key, &[9; 16]).unwrap();
+                assert_eq!(database.get(family, key).unwrap().as_deref(), value);
             }
         }
     }

@@ -10,11 +10,11 @@ use ahash::HashMap;
 use smallvec::SmallVec;
 
 use super::Family;
-use super::account_cache::AccountCache;
+use super::account_cache::{AccountCache, cache_key};
 use super::recent::{Key as Id, Value as Receipt};
 
-/// A key or a value. Account keys and values fit without an allocation.
-pub(super) type Slice = SmallVec<[u8; 32]>;
+/// A key or a value. Those of accounts and holdings fit without an allocation.
+pub(super) type Slice = SmallVec<[u8; 36]>;
 
 /// A key's new value, or its deletion.
 pub(super) type Update = (Family, Slice, Option<Slice>);
@@ -44,7 +44,7 @@ impl Deferred {
     pub(super) fn get(&self, family: Family, key: &[u8]) -> Found<'_> {
         let found = match family {
             Family::Transactions => self.receipts.get(key).map(|receipt| Some(receipt.as_slice())),
-            Family::Accounts if let Some(account) = self.accounts.get(key) => Some(Some(account)),
+            _ if let Some(value) = cache_key(family, key).and_then(|key| self.accounts.get(&key)) => Some(Some(value)),
             family => self.families[family as usize].get(key).map(Option::as_deref),
         };
         found.map_or(Found::NotDeferred, Found::Here)
@@ -70,10 +70,12 @@ impl Deferred {
         self.receipts.extend(receipts);
     }
 
-    /// Passes the updates of accounts to their cache.
+    /// Passes the updates of accounts and holdings to their cache.
     pub(super) fn cache(&mut self, updates: &[Update]) {
-        for (_, key, value) in updates.iter().filter(|(family, ..)| *family == Family::Accounts) {
-            self.accounts.update(key, value.as_deref());
+        for (family, key, value) in updates {
+            if let Some(key) = cache_key(*family, key) {
+                self.accounts.update(&key, value.as_deref());
+            }
         }
     }
 

@@ -52,6 +52,9 @@ impl Family {
     /// checkpoint itself.
     pub(super) const DEFERRED: [Self; 4] = [Self::Accounts, Self::State, Self::Ledger, Self::Events];
 
+    /// The families of accounts and holdings, which are read by random keys and pass through the account cache.
+    pub(super) const CACHED: [Self; 2] = [Self::Accounts, Self::State];
+
     /// Families that grow with the chain and use size-tiered (universal) compaction.
     pub(super) const MERGED_BY_SIZE: [Self; 2] = [Self::Transactions, Self::History];
 
@@ -78,7 +81,7 @@ impl Family {
         // The index or filter of a large table does not fit in a shard of the cache, so every lookup would read all of
         // it again. Partitions have the size of a data block.
         table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
-        if matches!(self, Self::Accounts | Self::Transactions) {
+        if matches!(self, Self::Accounts | Self::State | Self::Transactions) {
             // A Bloom filter answers most existence checks for accounts and transactions from memory.
             table.set_bloom_filter(10.0, false);
             table.set_partition_filters(true);
@@ -89,7 +92,7 @@ impl Family {
     /// The RocksDB options of the family.
     pub(super) fn options(self, cache: &Cache, horizons: Arc<Horizons>, space: Space) -> Options {
         let mut options = Options::default();
-        if self == Self::Accounts {
+        if Self::CACHED.contains(&self) {
             // This only affects speed, and a test checks that RocksDB accepts it.
             options = options.get_options_from_string(SORTED_INSERTS).unwrap_or(options);
         }
@@ -125,8 +128,8 @@ impl Family {
             options.set_disable_auto_compactions(true);
         }
         match self {
-            Self::Accounts => {
-                // Only accounts that the cache lacks are read, and those are rarely in a write buffer.
+            Self::Accounts | Self::State => {
+                // Only entries that the cache lacks are read, and those are rarely in a write buffer.
                 options.set_memtable_whole_key_filtering(true);
                 options.set_memtable_prefix_bloom_ratio(0.02);
             }
@@ -138,7 +141,7 @@ impl Family {
             Self::History => options.set_compaction_filter("history", move |_, key, _| {
                 keep_above(horizons.history.load(Ordering::Relaxed), key.last_chunk())
             }),
-            Self::Consensus | Self::Blocks | Self::Batches | Self::State | Self::Ledger | Self::Events => {}
+            Self::Consensus | Self::Blocks | Self::Batches | Self::Ledger | Self::Events => {}
         }
         options.set_block_based_table_factory(&table);
         options

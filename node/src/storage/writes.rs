@@ -72,14 +72,14 @@ impl<'a> Writes<'a> {
     /// Removes the keys from `from` up to but excluding `to`, at the cost of one delete. Deferred effects are not
     /// removed.
     pub fn delete_range(&mut self, family: Family, from: &[u8], to: &[u8]) -> Result<(), StorageError> {
-        assert_ne!(family, Family::Accounts, "the cache would keep the accounts");
+        assert!(!Family::CACHED.contains(&family), "the cache would keep the entries");
         self.batch.delete_range_cf(self.database.family(family)?, from, to);
         Ok(())
     }
 
-    /// True if the family's writes wait in `updates`. Those of accounts always do, because the cache needs them.
+    /// True if the family's writes wait in `updates`. Those that the cache needs always do.
     fn collects(&self, family: Family) -> bool {
-        family == Family::Accounts || (self.effects != Effects::Now && Family::DEFERRED.contains(&family))
+        Family::CACHED.contains(&family) || (self.effects != Effects::Now && Family::DEFERRED.contains(&family))
     }
 
     /// Commits the deferred effects of all executed blocks together with these writes.
@@ -104,7 +104,9 @@ impl<'a> Writes<'a> {
         match effects {
             Effects::Now if updates.is_empty() => write(database, batch, &receipts, sync)?,
             Effects::Now => {
-                append(database, &mut batch, &updates)?;
+                for of_family in updates.chunk_by(|one, next| one.0 == next.0) {
+                    append(database, &mut batch, of_family)?;
+                }
                 let mut deferred = database.deferred_mut();
                 write(database, batch, &receipts, sync)?;
                 deferred.cache(&updates);

@@ -9,7 +9,8 @@ use bizra_simplex::Version;
 use bizra_simplex::types::{Digest, Epoch, ValidatorIndex, View};
 
 use bizra_transaction::{
-    Address, AnyAction, AssetDefinition, AssetId, KeyList, Operation, Roles, TraceId, TransactionId,
+    Address, AnyAction, AssetDefinition, AssetId, Instruction, KeyList, Operation, PartyAction, Roles, TraceId,
+    TransactionId,
 };
 
 use crate::failure::Failure;
@@ -234,14 +235,22 @@ pub struct Request {
     pub memo: Vec<u8>,
 }
 
-impl From<&AnyAction<'_>> for Request {
-    fn from(action: &AnyAction<'_>) -> Self {
+impl Request {
+    pub(super) fn of(sender: Address, action: &AnyAction<'_>) -> Self {
         let base = Self { kind: action.name(), ..Self::default() };
         match action {
             AnyAction::Transfer { recipient, amount, memo } => {
                 Self { recipient: Some(*recipient), amount: Some(*amount), memo: memo.to_vec(), ..base }
             }
             AnyAction::Ballot(_) => base,
+            // An account with several keys sends its transfers in this form, and queries for deposits must find them.
+            AnyAction::Atomic { actions, memo }
+                if let [PartyAction { party, ref instruction }] = actions[..]
+                    && let Instruction::Pay { asset: AssetId::COIN, recipient, amount } = *instruction
+                    && party == sender =>
+            {
+                Self::of(sender, &AnyAction::Transfer { recipient, amount, memo })
+            }
             AnyAction::Atomic { memo, .. } => Self { memo: memo.to_vec(), ..base },
             AnyAction::Operation(operation) => match **operation {
                 Operation::ReserveStake { amount } | Operation::ReleaseStake { amount } => {

@@ -163,7 +163,7 @@ impl BlockEvents {
     ) -> Result<(), SynthesisError> {
         self.walk(batch, body, |this, _, of, Transaction { sender, terms, action, .. }| {
             let (nonce, fee, expiry_height) = (terms.nonce, terms.fee, terms.expiry_height);
-            let request = Request::from(&action);
+            let request = Request::of(sender, &action);
             let data = EventData::TransactionSubmitted { sender, nonce, fee, expiry_height, request };
             this.push(events, Some(of), data);
             Ok(())
@@ -188,10 +188,10 @@ impl BlockEvents {
     ) -> Result<(), SynthesisError> {
         self.walk(batch, body, |this, verdict, of, transaction| {
             let Transaction { sender, terms, action, .. } = transaction;
+            let request = Request::of(sender, &action);
             if let Verdict::Failed(failure) = verdict {
                 this.failed += 1;
                 let charged = this.record.charges_failures.then_some((terms.nonce, terms.fee));
-                let request = Request::from(&action);
                 let action = this.cursor.detail(&this.record, of, |effect| {
                     if let Effect::ActionFailed { action } = effect { Some(*action) } else { None }
                 });
@@ -203,7 +203,7 @@ impl BlockEvents {
                 if let Effect::EntriesCharged { amount } = effect { Some(*amount) } else { None }
             });
             let (nonce, fee) = (terms.nonce, terms.fee.saturating_add(charge.unwrap_or_default()));
-            this.push(events, Some(of), EventData::TransactionApplied { sender, nonce, fee, kind: action.name() });
+            this.push(events, Some(of), EventData::TransactionApplied { sender, nonce, fee, kind: request.kind });
             match action {
                 AnyAction::Transfer { recipient, amount, memo } => {
                     let memo = memo.to_vec();

@@ -8,7 +8,8 @@ async function refresh() {
   const answer = await fetch(location.href, { headers: { accept: "text/html" } });
   const page = new DOMParser().parseFromString(await answer.text(), "text/html");
   const now = page.querySelector("main");
-  if (now) old.replaceWith(now);
+  // Keep the page while the user types into one of its forms.
+  if (now && !old.querySelector("input:focus")) old.replaceWith(now);
 }
 
 function follow() {

@@ -4,6 +4,7 @@
 //! memos, is escaped by the templates, and the content security policy allows only the one script in this directory.
 //! Every page states the height that it describes and marks unknown data as unknown.
 
+mod assets;
 mod pages;
 #[cfg(test)]
 mod tests;
@@ -17,7 +18,7 @@ use axum::{Extension, Router};
 use bizra_ledger::{Member, Stake, Validator, ValidatorSetRecord};
 use bizra_simplex::Turns;
 use bizra_simplex::types::{Digest, Epoch, Height, ValidatorIndex};
-use bizra_transaction::{Address, AddressError, TransactionId};
+use bizra_transaction::{Address, AddressError, KeyList, TransactionId};
 use maud::Markup;
 use serde::Deserialize;
 
@@ -46,6 +47,8 @@ pub(super) fn router() -> Router<Gateway> {
         .route("/explorer/blocks/{height}", get(block))
         .route("/explorer/transactions/{id}", get(transaction))
         .route("/explorer/accounts/{address}", get(account))
+        .route("/explorer/assets", get(assets::list))
+        .route("/explorer/assets/{number}", get(assets::asset))
         .route("/explorer/validators", get(validators))
         .route("/explorer/parameters", get(parameters))
         .route("/explorer/search", get(search))
@@ -103,6 +106,12 @@ impl From<QueryError> for PageError {
 impl From<PathRejection> for PageError {
     fn from(rejection: PathRejection) -> Self {
         Self(StatusCode::BAD_REQUEST, rejection.body_text())
+    }
+}
+
+impl From<AddressError> for PageError {
+    fn from(error: AddressError) -> Self {
+        Self(StatusCode::BAD_REQUEST, error.to_string())
     }
 }
 
@@ -241,6 +250,7 @@ async fn transaction(State(gateway): State<Gateway>, id: Result<Path<String>, Pa
 struct AccountDetails {
     address: Address,
     account: Account,
+    keys: KeyList,
     next_nonce: u64,
     validator: Option<Validator>,
     stake: Stake,
@@ -260,8 +270,8 @@ async fn account(
 ) -> Page {
     let content = async {
         let Path(address) = address?;
-        let address =
-            address.parse::<Address>().map_err(|error| PageError(StatusCode::BAD_REQUEST, error.to_string()))?;
+        let address = address.parse::<Address>()?;
+        let (keys, _) = gateway.keys(address, None).await?;
         let (account, height) = gateway.account(address, None).await?;
         let (crate::state::OwnerState { validator, stake, turns, .. }, _) = gateway.validator(address, None).await?;
         let next_nonce = gateway.next_nonce(&address, &account);
@@ -270,7 +280,11 @@ async fn account(
         let minimum = minimum.map(|Extension(minimum)| minimum);
         // If the history is unavailable, the rest of the page is still rendered.
         let history = gateway.history(&address, before, 0, minimum).await.map_err(|error| error.to_string());
-        Ok(pages::account(&AccountDetails { address, account, next_nonce, validator, stake, turns }, height, &history))
+        Ok(pages::account(
+            &AccountDetails { address, account, keys, next_nonce, validator, stake, turns },
+            height,
+            &history,
+        ))
     };
     gateway.page("Account", content).await
 }
@@ -341,7 +355,7 @@ async fn search(State(gateway): State<Gateway>, Query(Searched { q }): Query<Sea
         },
         None => match q.parse::<Address>() {
             Ok(address) => return Redirect::to(&format!("/explorer/accounts/{address}")).into_response(),
-            Err(error @ AddressError::Checksum) => PageError(StatusCode::BAD_REQUEST, error.to_string()),
+            Err(error @ AddressError::Checksum) => error.into(),
             Err(AddressError::Format) => PageError(StatusCode::BAD_REQUEST, SEARCH_HELP.to_owned()),
         },
     };

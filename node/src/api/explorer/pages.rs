@@ -9,7 +9,7 @@ use bizra_simplex::types::Epoch;
 use bizra_transaction::{AnyAction, AnyTransaction, Transaction};
 use maud::{DOCTYPE, Markup, html};
 
-use super::{AccountDetails, Head, Listed, Sets, TRANSACTIONS_PER_PAGE, Voter};
+use super::{AccountDetails, Head, Listed, Sets, TRANSACTIONS_PER_PAGE, Voter, assets};
 use crate::api::history::next;
 use crate::api::queries::{Chain, FinalizedBlock};
 use crate::event_store::EventData;
@@ -37,6 +37,7 @@ pub(super) fn frame(title: &str, head: Option<&Head>, content: &Markup) -> Marku
                     strong { a href="/explorer" { (chain) } }
                     nav {
                         a href="/explorer" { "Blocks" }
+                        a href="/explorer/assets" { "Assets" }
                         a href="/explorer/validators" { "Validators" }
                         a href="/explorer/parameters" { "Parameters" }
                     }
@@ -72,11 +73,11 @@ fn age(milliseconds: u64) -> String {
     }
 }
 
-fn link(kind: &str, id: &str, text: &str) -> Markup {
+pub(super) fn link(kind: &str, id: &str, text: &str) -> Markup {
     html! { a href={ "/explorer/" (kind) "/" (id) } { code { (text) } } }
 }
 
-fn short(kind: &str, id: &str) -> Markup {
+pub(super) fn short(kind: &str, id: &str) -> Markup {
     let start = id.get(..SHORT).unwrap_or(id);
     html! { a href={ "/explorer/" (kind) "/" (id) } title=(id) { code { (start) "…" } } }
 }
@@ -187,18 +188,22 @@ pub(super) fn transaction(receipt: &Receipt, encoded: Option<&[u8]>) -> Markup {
             dt { "Id" } dd { code { (receipt.id) } }
             dt { "Outcome" } dd { (outcome(receipt.failure)) }
             dt { "Block" } dd { (block_link(receipt.height)) ", number " (receipt.index) }
-            @if let Some(Transaction { sender, terms, action, .. }) = &decoded {
+            @if let Some(Transaction { sender, terms, action, envelope, .. }) = &decoded {
                 dt { "Kind" } dd { (action.name()) }
                 dt { "From" } dd { (link("accounts", &sender.to_string(), &sender.to_string())) }
-                @if let AnyAction::Transfer { recipient, amount, memo } = action {
+                @if let AnyAction::Transfer { recipient, amount, .. } = action {
                     dt { "To" } dd { (link("accounts", &recipient.to_string(), &recipient.to_string())) }
                     dt { "Amount" } dd { (amount) }
-                    @if !memo.is_empty() { dt { "Memo" } dd { (text(memo)) } }
                 }
+                @if !action.memo().is_empty() { dt { "Memo" } dd { (text(action.memo())) } }
+                @if let Some(envelope) = envelope { dt { "Signers" } dd { @for key in &envelope.signers { code { (key) } br; } } }
                 dt { "Fee" } dd { (terms.fee) }
                 dt { "Nonce" } dd { (terms.nonce) }
                 dt { "Expires after block" } dd { (terms.expiry_height) }
             }
+        }
+        @if let Some(Transaction { action: AnyAction::Atomic { actions, .. }, .. }) = &decoded {
+            (assets::actions(actions, receipt.failed_action))
         }
         @if decoded.is_none() {
             p .quiet { "This node has the receipt but has pruned the transaction. An archive node has both." }
@@ -255,12 +260,13 @@ pub(super) fn account(
     height: u64,
     past: &Result<v1::ListTransactionsResponse, String>,
 ) -> Markup {
-    let AccountDetails { address, account, next_nonce, validator, stake, turns: led } = holder;
+    let AccountDetails { address, account, keys, next_nonce, validator, stake, turns: led } = holder;
     html! {
         h1 { "Account" }
         dl {
             dt { "Address" } dd { code { (address.to_bech32m()) } }
-            dt { "Public key" } dd { code { (address) } }
+            @if account.has_keys { dt { "Keys" } dd { (assets::keys(keys)) } }
+            @else { dt { "Public key" } dd { code { (address) } } }
             dt { "Balance" } dd { (account.balance) }
             dt { "Transactions" } dd { (account.nonce) @if next_nonce != &account.nonce { " (next nonce " (next_nonce) ")" } }
             dt { "Stake" } dd { (stake.reserved) }

@@ -7,6 +7,7 @@ use bizra_client::Client;
 use bizra_proto::v1::accounts_client::AccountsClient;
 use bizra_proto::v1::{AccountState, GetAccountsRequest, GetChainResponse};
 use bizra_transaction::Transfer;
+use bytes::Bytes;
 use ed25519_zebra::SigningKey;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::sync::mpsc;
@@ -26,7 +27,7 @@ const GROUPS_AT_ONCE: usize = 4;
 /// Calls in flight for a group whose accounts must be read individually.
 const READS_PER_GROUP: usize = 16;
 /// Funding transfers sent before waiting for their receipts, which keeps the sponsor's nonces in order.
-const TRANSFERS_AT_ONCE: usize = 500;
+pub(super) const TRANSFERS_AT_ONCE: usize = 500;
 const EXPIRY_BLOCKS: u64 = 100_000;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -95,23 +96,29 @@ async fn fund(
             let amount = needed.saturating_sub(account.balance);
             let recipient = owner_key::address(key);
             let transfer = Transfer { chain: id, nonce, fee: 0, expiry_height, recipient, amount, memo: &[] };
-            let bytes = transfer.sign(sponsor).map_err(CliError::failed)?;
-            transfers.push(Scheduled { due: Duration::ZERO, bytes });
+            transfers.push(transfer.sign(sponsor).map_err(CliError::failed)?);
             nonce += 1;
         }
-        let count = transfers.len() as u64;
-        let (sender, schedule) = mpsc::channel(1);
-        // The channel has capacity for this one message.
-        let _ = sender.try_send(transfers);
-        drop(sender);
-        let outcome = submission::run(client.channel(), schedule, tokio::time::Instant::now(), RESPONSE_TIMEOUT).await;
-        if outcome.applied < count {
-            return Err(CliError::Failed(format!(
-                "only {} of {count} funding transfers were applied: {}",
-                outcome.applied,
-                outcome.failure_summary()
-            )));
-        }
+        apply_all(client, transfers).await?;
+    }
+    Ok(())
+}
+
+/// Submits transactions of one sender in order, and fails unless all are applied.
+pub(super) async fn apply_all(client: &Client, transactions: Vec<Bytes>) -> Result<(), CliError> {
+    let transfers: Vec<_> = transactions.into_iter().map(|bytes| Scheduled { due: Duration::ZERO, bytes }).collect();
+    let count = transfers.len() as u64;
+    let (sender, schedule) = mpsc::channel(1);
+    // The channel has capacity for this one message.
+    let _ = sender.try_send(transfers);
+    drop(sender);
+    let outcome = submission::run(client.channel(), schedule, tokio::time::Instant::now(), RESPONSE_TIMEOUT).await;
+    if outcome.applied < count {
+        return Err(CliError::Failed(format!(
+            "only {} of {count} funding transfers were applied: {}",
+            outcome.applied,
+            outcome.failure_summary()
+        )));
     }
     Ok(())
 }

@@ -5,6 +5,7 @@
 
 mod accounts;
 mod answers;
+mod asset;
 mod funding;
 mod parallel;
 mod plan;
@@ -75,6 +76,9 @@ pub struct RunArgs {
     /// Which accounts pay each other.
     #[arg(long, value_enum, default_value_t = Pattern::Ring)]
     pub pattern: Pattern,
+    /// Issue an asset, and make this many payments in it with each transaction, from 1 to 16. Needs protocol version 5.
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=16))]
+    pub asset_payments: Option<u8>,
     /// Size of each transfer's memo, at most 512. The default gives transfers of 256 bytes.
     #[arg(
         long,
@@ -155,13 +159,20 @@ impl RunArgs {
         let chain = first.chain().await?;
         let keys = accounts::derive(&self.keys_seed, self.accounts.get());
         let needed = self.pattern.balance_needed(self.transactions(), self.accounts.get().into());
-        let nonces = funding::prepare(&first, &chain, &keys, needed, self.sponsor_key.as_deref()).await?;
+        let mut nonces = funding::prepare(&first, &chain, &keys, needed, self.sponsor_key.as_deref()).await?;
+        let mut asset = None;
+        if let Some(payments) = self.asset_payments {
+            let needed = needed.saturating_add(asset::issuer_cost(self.accounts.get().into()));
+            funding::prepare(&first, &chain, &keys[..1], needed, self.sponsor_key.as_deref()).await?;
+            asset = Some(asset::issue(&first, &chain, &keys, &mut nonces[0], payments).await?);
+        }
 
         progress(format_args!("signing {} transactions", self.transactions()));
         let streams = NonZeroUsize::new(clients.len()).unwrap_or(NonZeroUsize::MIN);
         let end = self.count.map_or(End::Seconds(self.duration.get().into()), |count| End::Count(count.get().into()));
         let mut plan =
             Plan::new((Client::chain_id(&chain)?, self.memo_bytes, self.pattern), keys, nonces, (end, rate), streams);
+        plan.asset = asset;
         let section = plan.sign(self.sign_ahead, chain.finalized_height);
 
         progress(format_args!("submitting {} a second to {} nodes", self.rate, clients.len()));

@@ -7,15 +7,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use bizra_transaction::{ChainId, Transfer};
+use bizra_transaction::{ChainId, Instruction, Terms, Transfer};
 use bytes::Bytes;
 use ed25519_zebra::SigningKey;
 
+use super::asset::{self, AssetLoad};
 use super::parallel;
 use crate::cli::owner_key;
 
 const AMOUNT: u64 = 1;
-const FEE: u64 = 1;
+pub(super) const FEE: u64 = 1;
 /// Cost of one transfer to its sender, in base units.
 const COST: u64 = AMOUNT + FEE;
 
@@ -55,13 +56,13 @@ impl Pattern {
         most.saturating_mul(COST)
     }
 
-    /// The sender and the recipient of a transfer.
-    fn parties(self, transfer: u64, accounts: usize, random: &RandomState) -> [usize; 2] {
-        let number = |party: u64| match self {
-            Self::Ring => transfer + party,
+    /// The account of a party in a transaction. Party 0 is the sender, and the others are recipients.
+    fn party(self, transfer: u64, party: u8, accounts: usize, random: &RandomState) -> usize {
+        let number = match self {
+            Self::Ring => transfer + u64::from(party),
             Self::Random => random.hash_one((transfer, party)),
         };
-        [0, 1].map(|party| (number(party) % accounts.max(1) as u64) as usize)
+        (number % accounts.max(1) as u64) as usize
     }
 }
 
@@ -74,6 +75,8 @@ pub(super) struct Scheduled {
 
 /// The part of a run that is not signed yet.
 pub(super) struct Plan {
+    /// The asset to pay in instead of the coin.
+    pub(super) asset: Option<AssetLoad>,
     chain: ChainId,
     memo: Vec<u8>,
     pattern: Pattern,
@@ -104,7 +107,8 @@ pub(super) type Section = Vec<Vec<Scheduled>>;
 /// One transfer of the plan, before it is signed.
 struct Slot {
     account: usize,
-    recipient: usize,
+    /// Its position in the run.
+    number: u64,
     nonce: u64,
     due: Duration,
 }
@@ -120,6 +124,7 @@ impl Plan {
         streams: NonZeroUsize,
     ) -> Self {
         Self {
+            asset: None,
             chain,
             memo: vec![b'.'; memo_bytes.into()],
             pattern,
@@ -169,27 +174,27 @@ impl Plan {
         let mut slots: Vec<Vec<Slot>> = (0..self.streams.get()).map(|_| Vec::new()).collect();
         let (accounts, random) = (self.keys.len().min(self.nonces.len()), RandomState::new());
         for index in 0..count {
-            let [account, recipient] = self.pattern.parties(first + index, accounts, &random);
+            let account = self.pattern.party(first + index, 0, accounts, &random);
             let due = begun + Duration::from_secs_f64(index as f64 / rate as f64);
             if let (Some(nonce), Some(slots)) = (self.nonces.get_mut(account), slots.get_mut(account % self.streams)) {
-                slots.push(Slot { account, recipient, nonce: *nonce, due });
+                slots.push(Slot { account, number: first + index, nonce: *nonce, due });
                 *nonce += 1;
             }
         }
         let (keys, expiry_height) = (&self.keys, height.saturating_add(EXPIRY_BLOCKS));
         let sign = |slot: &Slot| -> Option<Scheduled> {
             let key = keys.get(slot.account)?;
-            let recipient = owner_key::address(keys.get(slot.recipient)?);
-            let transfer = Transfer {
-                chain: self.chain,
-                nonce: slot.nonce,
-                fee: FEE,
-                expiry_height,
-                recipient,
-                amount: AMOUNT,
-                memo: &self.memo,
+            let recipient =
+                |party| owner_key::address(&keys[self.pattern.party(slot.number, party, accounts, &random)]);
+            let (chain, nonce, fee, amount, memo) = (self.chain, slot.nonce, FEE, AMOUNT, &self.memo);
+            let bytes = if let Some(AssetLoad { genesis_hash, asset, payments }) = self.asset {
+                let payments =
+                    (1..=payments).map(|party| Instruction::Pay { asset, recipient: recipient(party), amount });
+                asset::sign(genesis_hash, &Terms { chain, nonce, fee, expiry_height }, payments, memo, key).ok()?
+            } else {
+                Transfer { chain, nonce, fee, expiry_height, recipient: recipient(1), amount, memo }.sign(key).ok()?
             };
-            transfer.sign(key).ok().map(|bytes| Scheduled { due: slot.due, bytes })
+            Some(Scheduled { due: slot.due, bytes })
         };
         Some(slots.iter().map(|slots| parallel::filter_map(slots, sign)).collect())
     }
@@ -235,7 +240,7 @@ mod tests {
     fn random_transfers_use_every_pair_of_accounts_within_the_required_balance() {
         let (mut counts, random) = ([[0; 10]; 10], RandomState::new());
         for transfer in 0..10_000 {
-            let [sender, recipient] = Pattern::Random.parties(transfer, 10, &random);
+            let [sender, recipient] = [0, 1].map(|party| Pattern::Random.party(transfer, party, 10, &random));
             counts[sender][recipient] += 1;
         }
         let balance = Pattern::Random.balance_needed(10_000, 10);

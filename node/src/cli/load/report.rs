@@ -93,7 +93,10 @@ impl Report {
             targets: arguments.targets.len(),
             rate: arguments.rate.get(),
             accounts: arguments.accounts.get(),
-            transaction_bytes: super::plan::TRANSFER_BYTES + u32::from(arguments.memo_bytes),
+            transaction_bytes: arguments
+                .asset_payments
+                .map_or(super::plan::TRANSFER_BYTES, super::asset::transaction_bytes)
+                + u32::from(arguments.memo_bytes),
             offered,
             ..Summary::default()
         };

@@ -47,7 +47,7 @@ pub enum Rejection {
     /// The dialer is neither a validator nor authorized by a known owner.
     #[error(
         "this node is in no validator set, and has no authorization from an owner that the other member knows; ask \
-         the members to list the owner in `members`"
+         the members to list the owner in `members`, or sign again if the owner's keys have changed"
     )]
     NotAuthorized = 7,
     /// The dialer's authorization has expired.

@@ -64,7 +64,7 @@ pub(crate) fn certify(devnet: &Devnet, files: &[(&str, &str, &str)]) -> Certific
 pub(crate) struct Operator {
     probes: Arc<Probes>,
     nodes: Vec<usize>,
-    _runtime: Runtime,
+    runtime: Runtime,
 }
 
 impl Operator {
@@ -90,7 +90,7 @@ impl Operator {
         let (changed, _) = mpsc::channel(1);
         let answers = Metrics::new().unwrap().probes;
         runtime.spawn(poll_forever(Arc::clone(&probes), settings, answers, changed));
-        Self { probes, nodes: nodes.to_vec(), _runtime: runtime }
+        Self { probes, nodes: nodes.to_vec(), runtime }
     }
 
     fn key(node: usize) -> (String, String) {
@@ -104,6 +104,16 @@ impl Operator {
             ReportedStatus::Unasked | ReportedStatus::Unknown(_) => None,
         };
         self.nodes.iter().filter_map(status_of).collect()
+    }
+
+    /// Reads an account's keys from the first node's admin port.
+    pub(crate) fn account_keys(&self, address: [u8; 32]) -> Option<bizra_proto::v1::AccountKeys> {
+        self.runtime.block_on(async {
+            let mut assets =
+                bizra_proto::v1::assets_client::AssetsClient::new(self.probes.channel(&Self::key(0), "0")?);
+            let request = bizra_proto::v1::GetAccountKeysRequest { address: address.to_vec(), height: 0 };
+            assets.get_account_keys(request).await.ok()?.into_inner().keys
+        })
     }
 
     /// Returns the position up to which the operator has followed the chain.

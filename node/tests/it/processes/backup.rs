@@ -131,6 +131,11 @@ fn a_chain_that_loses_every_volume_twice_is_restored_from_its_backup() {
         (0..4).for_each(|node| devnet.run(node));
         let backup = start(&devnet, writer(&devnet, &url));
         (0..4).for_each(|node| devnet.wait_ready(node));
+        // Each round issues an asset, and the restores must keep those of the earlier rounds.
+        let mut issue = devnet.load(1, &["--count", "9", "--accounts", "3", "--asset-payments", "2", "--require-all"]);
+        issue.args(["--keys-seed", "assets", "--sponsor-key", &devnet.path("account.key")]);
+        assert!(issue.output().unwrap().status.success());
+        assert_eq!(run(&["asset", "list", "--node", &devnet.url(0)]).unwrap().matches("LOAD").count(), round);
         receipts.push(pay(&devnet));
         let traffic = load(&devnet, "100");
         let paid = receipts[round - 1]["height"].as_u64().unwrap();

@@ -20,6 +20,7 @@ fn an_operator_follows_the_chain_through_its_epochs_and_has_every_validator_prov
     let first = Operator::start(&devnet, &authority, &[0, 1, 2, 3], None);
     wait("every key to be proven", || (first.powers() == all).then_some(()));
     let noted = wait("two epochs", || Some(first.resume_point()).filter(|mark| mark.epoch >= 2));
+    assert_eq!(wait("the keys of an account", || first.account_keys([7; 32])).keys, [[7; 32]]);
     drop(first);
 
     let next = Operator::start(&devnet, &authority, &[0, 1, 2, 3], Some(noted));

@@ -44,7 +44,7 @@ async fn an_upgrade_is_undone_before_activation_and_a_later_rollback_costs_no_va
     // The last validator may be left behind and stop. The rollout must bring it back.
     testbed.change(json!({ "image": { "tag": present }, "protocolVersionLimit": null })).await?;
     wait_rolled(&testbed, 240).await?;
-    wait_version(&testbed, 4).await?;
+    wait_version(&testbed, bizra_simplex::Protocol::LATEST.version().0.into()).await?;
 
     let before = pods(&testbed.scenario).await?;
     testbed.begin();

@@ -1,0 +1,70 @@
+//! The Assets service.
+
+use bizra_ledger::events::{definition_message, keys_message};
+use bizra_ledger::{Asset, Holding};
+use bizra_proto::v1;
+use bizra_proto::v1::assets_server::Assets;
+use bizra_transaction::{Address, AssetId};
+use tonic::{Request, Response, Status};
+
+use super::ASSETS_MAX;
+use crate::api::grpc::{LedgerService, fixed, wanted};
+
+fn message((id, Asset { issuer, definition, supply, paused }): (AssetId, Asset)) -> v1::Asset {
+    v1::Asset {
+        asset: id.0,
+        issuer: issuer.0.to_vec(),
+        definition: Some(definition_message(&definition)),
+        supply,
+        paused,
+    }
+}
+
+#[tonic::async_trait]
+impl Assets for LedgerService {
+    async fn get_asset(&self, request: Request<v1::GetAssetRequest>) -> Result<Response<v1::GetAssetResponse>, Status> {
+        self.query("GetAsset", request, async |v1::GetAssetRequest { asset, height }| {
+            let (found, height) = self.gateway.asset(AssetId(asset), wanted(height)).await?;
+            Ok(v1::GetAssetResponse { asset: Some(message((AssetId(asset), found))), height })
+        })
+        .await
+    }
+
+    async fn list_assets(
+        &self,
+        request: Request<v1::ListAssetsRequest>,
+    ) -> Result<Response<v1::ListAssetsResponse>, Status> {
+        self.query("ListAssets", request, async |v1::ListAssetsRequest { after, limit }| {
+            if limit > ASSETS_MAX {
+                return Err(Status::invalid_argument(format!("limit must be at most {ASSETS_MAX}")));
+            }
+            let (assets, height) = self.gateway.assets(after, if limit == 0 { ASSETS_MAX } else { limit }).await?;
+            Ok(v1::ListAssetsResponse { assets: assets.into_iter().map(message).collect(), height })
+        })
+        .await
+    }
+
+    async fn get_holding(
+        &self,
+        request: Request<v1::GetHoldingRequest>,
+    ) -> Result<Response<v1::GetHoldingResponse>, Status> {
+        self.query("GetHolding", request, async |v1::GetHoldingRequest { asset, address, height }| {
+            let holder = Address(fixed(&address, "an address")?);
+            let (Holding { balance, allowed, frozen, .. }, height) =
+                self.gateway.holding(AssetId(asset), holder, wanted(height)).await?;
+            Ok(v1::GetHoldingResponse { balance, allowed, frozen, height })
+        })
+        .await
+    }
+
+    async fn get_account_keys(
+        &self,
+        request: Request<v1::GetAccountKeysRequest>,
+    ) -> Result<Response<v1::GetAccountKeysResponse>, Status> {
+        self.query("GetAccountKeys", request, async |v1::GetAccountKeysRequest { address, height }| {
+            let (keys, height) = self.gateway.keys(Address(fixed(&address, "an address")?), wanted(height)).await?;
+            Ok(v1::GetAccountKeysResponse { keys: Some(keys_message(&keys)), height })
+        })
+        .await
+    }
+}
