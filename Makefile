@@ -219,6 +219,11 @@ bench-against: build-dist ## Compare this node with the binary OTHER, side by si
 	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
 	@$(DIST)/bizra-bench --node $(DIST)/bizra-node --rate $(or $(RATE),5000) $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) --duration 10 --runs 6 against $(OTHER)
 
+.PHONY: bench-assets
+bench-assets: build-dist ## Compare asset payments with coin transfers, and those with the binary OTHER, in turns at saturation (RUNS=6, ACCOUNTS=10000); JSON in target/bench/
+	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
+	@$(DIST)/bizra-bench --node $(DIST)/bizra-node --rate $(or $(RATE),30000) $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) --duration 4 --runs $(or $(RUNS),6) assets $(OTHER)
+
 .PHONY: bench-cores
 bench-cores: build-dist ## Measure one saturated validator on 1, 2, 4 and more cores, with ACCOUNTS=1000000 and RATE=40000 offered; JSON in target/bench/
 	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench

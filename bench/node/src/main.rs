@@ -7,6 +7,7 @@
 //! separately.
 
 mod against;
+mod assets;
 mod backup;
 mod cores;
 mod devnet;
@@ -115,6 +116,12 @@ enum Action {
         #[arg(value_name = "FILE")]
         other: PathBuf,
     },
+    /// Compare asset payments with coin transfers, in alternating runs. Set --rate above saturation.
+    Assets {
+        /// Another `bizra-node` binary, whose coin transfers are measured too.
+        #[arg(value_name = "FILE")]
+        other: Option<PathBuf>,
+    },
     /// Measure the throughput of a single validator on 1, 2, 4 and more cores. Set --rate above saturation.
     Cores,
     /// Compare networks with and without a backup, in alternating runs. Set --rate above saturation.
@@ -137,6 +144,7 @@ fn main() -> ExitCode {
         Some(Action::Against { other }) => each_mode(&|mode| against::compare(&arguments, mode, other)),
         Some(Action::Peer(peer)) => peer::compare(&arguments, peer),
         Some(Action::Regions(regions)) => regions::compare(&arguments, regions),
+        Some(Action::Assets { other }) => assets::compare(&arguments, other.as_deref()).map(|()| true),
         Some(Action::Cores) => cores::compare(&arguments).map(|()| true),
         Some(Action::Backup) => backup::cost::compare(&arguments).map(|()| true),
         Some(Action::Restore { accounts }) => backup::restore::measure(&arguments, *accounts),

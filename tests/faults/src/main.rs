@@ -20,6 +20,7 @@ mod kills;
 mod layout;
 mod leftovers;
 mod node;
+mod old_client;
 mod oracle;
 mod record;
 mod report;

@@ -184,6 +184,7 @@ impl Upgrade {
         if !traffic.finish(WAIT_TIMEOUT) {
             self.campaign.found(format!("accounts still wait for a receipt after {} s", WAIT_TIMEOUT.as_secs()));
         }
+        crate::old_client::check(&self.old, &new, &self.campaign.options.work, ports[0])?;
         traffic.contradictions().into_iter().for_each(|what| self.campaign.found(what));
         let applied = traffic.acknowledged(0);
         let height = self.compare(&applied)?;

@@ -41,7 +41,7 @@ pub(super) fn write(genesis_file: &Path, folder: &Path, count: u64) -> Result<()
     let mut lattice = LtHash::decode(lanes)?;
     let key = |address| EntryKey::of(Domain::Account, address);
 
-    let account = Account { balance: BALANCE, nonce: 0 }.encode();
+    let account = Account { balance: BALANCE, ..Account::default() }.encode();
     let mut writes = database.writes();
     for written in 1..=count {
         let address = address(written - 1, count);

@@ -1,0 +1,34 @@
+//! Checks that the commands of a released binary still work on a chain that uses assets.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use crate::FaultError;
+
+/// Pays in an asset with the `new` binary, and then pays and reads with the `old` one.
+pub(crate) fn check(old: &Path, new: &Path, devnet: &Path, grpc_port: u16) -> Result<(), FaultError> {
+    let url = format!("http://127.0.0.1:{grpc_port}");
+    let run = |binary: &Path, arguments: String| {
+        let output = Command::new(binary).args(arguments.split(' ')).current_dir(devnet).stdin(Stdio::null()).output();
+        let output = output.map_err(|error| FaultError::Io(binary.display().to_string(), error))?;
+        if !output.status.success() {
+            let cause = String::from_utf8_lossy(&output.stderr);
+            return Err(FaultError::Setup(format!("{} {arguments} failed: {cause}", binary.display())));
+        }
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    };
+    let load = format!("load --target {url} --accounts 20 --count 100 --require-all");
+    run(new, format!("{load} --asset-payments 3"))?;
+    run(old, load)?;
+    // A devnet of ea1cc75 has no key file.
+    if devnet.join("account.key").exists() {
+        run(old, format!("tx send --node {url} --key account.key --to {} --amount 5 --wait", "ab".repeat(32)))?;
+    }
+    run(old, format!("blocks --node {url}"))?;
+    let payments = run(old, format!("events --node {url} --from 1:0"))?.matches("AssetTransferred").count();
+    if payments != 300 {
+        return Err(FaultError::Setup(format!("the old client read {payments} of 300 asset payments")));
+    }
+    println!("300 asset payments were applied, and the old client still pays and reads events");
+    Ok(())
+}
