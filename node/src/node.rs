@@ -269,6 +269,7 @@ impl Node {
             folders,
             sync: configuration.sync,
             archive: configuration.retention.archive,
+            writes_backup: backup.is_some(),
             empty,
             history: archives.history(),
             network: network.handle(),

@@ -132,6 +132,8 @@ pub struct ConsensusSetup {
     pub sync: SyncConfiguration,
     /// True for an archive node.
     pub archive: bool,
+    /// True if the node writes a backup.
+    pub writes_backup: bool,
     /// True if this start created the database.
     pub empty: bool,
     /// The blocks that this node and its peers keep.
@@ -262,6 +264,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
         folders,
         sync,
         archive,
+        writes_backup,
         empty,
         history,
         network,
@@ -306,6 +309,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
         restarts: settings.restarts.clone(),
         configuration: sync,
         archive,
+        writes_backup,
         empty,
         database: database.clone(),
         blocks: blocks.clone(),

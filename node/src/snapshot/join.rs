@@ -69,6 +69,8 @@ pub(super) struct Policy {
     pub(super) behind_blocks: u64,
     /// True for an archive node. Once it follows the chain, a snapshot never replaces its database.
     pub(super) archive: bool,
+    /// True if the node writes a backup, in which a snapshot would leave a gap.
+    pub(super) writes_backup: bool,
     /// True if the database was empty at the start.
     pub(super) empty: bool,
 }
@@ -296,6 +298,7 @@ impl Joiner {
         agreed: &BTreeMap<PeerId, Height>,
     ) -> Result<(), StorageError> {
         self.phase = Phase::Idle(now.plus(CHECK_INTERVAL_MILLIS));
+        let is_first_join = self.policy.empty && (!self.checked || self.stalled.is_some());
         self.checked = true;
         let Some(Proven { cutoff, root, epoch, boundary, .. }) = self.proven.clone() else { return Ok(()) };
         let ahead = cutoff.0.saturating_sub(status.executed.0);
@@ -309,7 +312,8 @@ impl Joiner {
             self.phase = Phase::Fetching(Box::new(Fetching { stalled_millis: 0, ticked: now, ..*stalled }));
             return Ok(());
         }
-        if ahead == 0 || (ahead < self.policy.behind_blocks && !forgotten) {
+        let prefers_blocks = ahead < self.policy.behind_blocks || self.policy.writes_backup && !is_first_join;
+        if ahead == 0 || (prefers_blocks && !forgotten) {
             return self.folders.remove_joining();
         }
         let (database, resumed) = self.open_joining(cutoff, root)?;

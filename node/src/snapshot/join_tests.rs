@@ -171,7 +171,7 @@ fn joiner(data_dir: &std::path::Path, empty: bool) -> Joiner {
     let genesis = Block::genesis(HASH, 0);
     let restarts = Restarts::default();
     let chain = Chain { rules, genesis, members: members(), epoch_blocks: EPOCH_BLOCKS, restarts };
-    let policy = Policy { behind_blocks: 20, archive: true, empty };
+    let policy = Policy { behind_blocks: 20, archive: true, writes_backup: false, empty };
     Joiner::new(chain, DatabaseFolders::new(data_dir), policy).unwrap()
 }
 
@@ -451,6 +451,23 @@ fn a_peer_that_sends_invalid_data_is_paused() {
     assert!(joiner.is_done());
     assert!((1..=2).contains(&lies), "{lies} invalid responses; at most two can be in flight");
     check_joined(folder.path(), &holder);
+}
+
+#[test]
+fn a_backup_node_takes_a_snapshot_only_at_its_first_start_or_if_its_peers_lack_the_blocks() {
+    let holder = Holder::new();
+    for (empty, checked, is_next_block_lost, joins) in [
+        (false, false, false, false),
+        (true, true, false, false),
+        (true, false, false, true),
+        (false, true, true, true),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let mut node = joiner(folder.path(), empty);
+        (node.policy.archive, node.policy.writes_backup, node.checked) = (false, true, checked);
+        run_with(&mut node, &SyncStatus { is_next_block_lost, ..status() }, |_, request| Some(holder.answer(request)));
+        assert_eq!(node.is_done(), joins, "empty: {empty}, checked: {checked}, lost: {is_next_block_lost}");
+    }
 }
 
 #[test]

@@ -48,6 +48,8 @@ pub struct SnapshotSetup {
     pub configuration: SyncConfiguration,
     /// True for an archive node, whose existing data is never replaced.
     pub archive: bool,
+    /// True if the node writes a backup.
+    pub writes_backup: bool,
     /// True if this start created the database.
     pub empty: bool,
     /// The database.
@@ -165,6 +167,7 @@ impl Worker {
         let policy = Policy {
             behind_blocks: setup.configuration.snapshot_behind_blocks,
             archive: setup.archive,
+            writes_backup: setup.writes_backup,
             empty: setup.empty,
         };
         let joiner = if setup.configuration.snapshot {

@@ -247,7 +247,7 @@ fn two_writers_that_are_killed_200_times_leave_no_gap() {
     }
 }
 
-/// Each outage lasts for more blocks than the nodes retain. `BIZRA_OUTAGE_BLOCKS=7500` makes that five minutes.
+/// Each outage lasts for more blocks than the nodes retain. `BIZRA_OUTAGE_BLOCKS=11000` takes about five minutes.
 #[test]
 #[ignore = "needs SeaweedFS; make test-all runs it"]
 fn the_backup_has_no_gap_after_wrong_credentials_and_outages_of_the_bucket_and_of_its_node() {
@@ -261,6 +261,8 @@ fn the_backup_has_no_gap_after_wrong_credentials_and_outages_of_the_bucket_and_o
     for (node, name) in NODES.into_iter().enumerate() {
         let mut configuration = devnet.configuration(node);
         (configuration.retention.archive, configuration.retention.blocks) = (false, 256);
+        // Any other node would skip the outage with a snapshot.
+        configuration.sync.snapshot_behind_blocks = 64;
         fs::write(devnet.configuration_file(node), toml::to_string(&configuration).unwrap()).unwrap();
         fs::write(devnet.path(&format!("{name}/backups")), if node == WRITER { "" } else { "f0" }).unwrap();
     }
