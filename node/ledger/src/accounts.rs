@@ -1,6 +1,6 @@
 //! Accounts, and the working set of accounts that one block touches.
 
-use ahash::HashMap;
+use ahash::{HashMap, HashMapExt as _};
 use bizra_transaction::Address;
 
 use crate::stored::{Fields, StorageError};
@@ -73,6 +73,11 @@ pub struct BlockAccounts {
 }
 
 impl BlockAccounts {
+    /// Has room for this many accounts without growing.
+    pub fn with_capacity(accounts: usize) -> Self {
+        Self { slots: HashMap::with_capacity(accounts), touched: Vec::with_capacity(accounts), growth: 0 }
+    }
+
     /// Returns the slot of an account. The slot is empty until [`Self::load`] is called.
     pub fn mention(&mut self, address: Address) -> Slot {
         let next = Slot(self.touched.len() as u32);

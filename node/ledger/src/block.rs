@@ -140,7 +140,7 @@ pub fn execute<S: State>(
 ) -> Result<Executed, StorageError> {
     let height = block.height.0;
     let rules = protocol(registry, block.epoch)?.rules();
-    let mut accounts = BlockAccounts::default();
+    let mut accounts = BlockAccounts::with_capacity(2 * transactions.len());
     let steps = plan(transactions, &mut accounts, state.entries())?;
     let ids: Vec<TransactionId> = transactions.iter().map(|transaction| TransactionId::of(transaction.bytes)).collect();
     let known = state.are_known(&ids, height, rules)?;

@@ -55,6 +55,10 @@ impl FairQueue {
 
     /// Takes transactions until they weigh `room`, and continues up to `light_room` with those of light senders.
     pub(super) fn take(&mut self, room: usize, light_room: usize) -> Vec<Outgoing> {
+        // A saturated node asks after every round, and ranking the senders takes time for each of them.
+        if room.max(light_room) == 0 {
+            return Vec::new();
+        }
         let limit = |load: usize| if load < LIGHT_LOAD { light_room } else { room };
         let turn = |sender: &Address, usage: usize, line: &BTreeMap<u64, (u64, Outgoing)>| {
             line.first_key_value().map(|(_, (arrival, _))| Reverse((load(usage, line.len()), *arrival, usage, *sender)))

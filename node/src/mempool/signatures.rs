@@ -132,7 +132,7 @@ impl SignatureChecker {
             return Some(known);
         }
         let key = CompressedEdwardsY(*bytes).decompress()?;
-        keys().put(*bytes, key);
+        keys().offer(*bytes, key);
         Some(key)
     }
 

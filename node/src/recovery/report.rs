@@ -149,7 +149,7 @@ pub fn report(configuration: &Configuration) -> Result<Report, RecoveryError> {
         height: survey.best.height.0,
         block: encode_block(&survey.best),
         certificate: encode_certificate(&survey.certificate),
-        state_commitment: hex(survey.ledger.state_commitment()?),
+        state_commitment: hex(survey.ledger.state_commitment()),
         needs_nonce: Protocol::known(Version(survey.set.version)).is_some_and(|known| known.rules().has_restart_nonce),
         is_copy: volume.signer.volume_id()? != configuration.volume_id,
         latest_vote: record.as_ref().map(|record| reported(record.latest())),

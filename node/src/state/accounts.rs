@@ -41,11 +41,13 @@ pub(super) fn load(
     database: &Database,
 ) -> Result<(), StorageError> {
     let known = |address: &Address| unwritten.accounts.get(address).copied();
-    accounts.load(known, |addresses| {
-        let values = database.get_many(Family::Accounts, addresses.iter().map(|address| address.0.as_slice()))?;
-        let decode = |value: Option<Vec<u8>>| value.map_or(Ok(Account::default()), |bytes| Account::decode(&bytes));
-        values.into_iter().map(decode).collect()
-    })
+    accounts.load(known, |addresses| read(database, addresses))
+}
+
+/// Reads committed accounts, in the order of the addresses.
+pub(super) fn read(database: &Database, addresses: &[Address]) -> Result<Vec<Account>, StorageError> {
+    let values = database.get_many(Family::Accounts, addresses.iter().map(|address| address.0.as_slice()))?;
+    values.iter().map(|value| value.as_deref().map_or(Ok(Account::default()), Account::decode)).collect()
 }
 
 /// Counts all accounts, including the unwritten ones. Scans the whole column family.
@@ -58,21 +60,22 @@ pub(super) fn count(unwritten: &Unwritten, database: &Database) -> Result<u64, S
     Ok(count)
 }
 
-/// Adds the changed accounts to the turn's writes, and their previous values to the block's changes.
+/// Adds the changed accounts to the turn's writes, and to the block's changes, each with its new value.
 pub(super) fn write(
     accounts: &BlockAccounts,
     writes: &mut Writes<'_>,
     height: u64,
-    changes: &mut Vec<Change>,
+    changes: &mut Vec<(Change, Value)>,
 ) -> Result<(), StorageError> {
     for Touched { address, before, account } in accounts.touched().iter().filter(|touched| touched.changed()) {
         let key = EntryKey::of(Domain::Account, *address);
-        changes.push(Change { key, height, old: Value::account(*before) });
+        let now = Value::account(*account);
         // An account with no balance and no transactions has one canonical form: no entry.
-        match Value::account(*account).bytes() {
+        match now.bytes() {
             Some(bytes) => writes.put(Family::Accounts, &address.0, bytes)?,
             None => writes.delete(Family::Accounts, &address.0)?,
         }
+        changes.push((Change { key, height, old: Value::account(*before) }, now));
     }
     Ok(())
 }

@@ -5,6 +5,8 @@
 //! height at which it changed. Records at or below the oldest retained height are therefore useless to later heights,
 //! and compaction can drop them based on the key alone.
 
+use std::cmp::Ordering;
+
 use bizra_ledger::{Account, EntryKey};
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 
@@ -33,8 +35,9 @@ impl Value {
         if account == Account::default() { Self::Absent } else { Self::Account(account.encode()) }
     }
 
-    pub(super) fn entry(value: Option<Vec<u8>>) -> Self {
-        value.map_or(Self::Absent, |bytes| bytes.try_into().map_or_else(Self::Entry, Self::Account))
+    pub(super) fn entry(value: Option<impl AsRef<[u8]>>) -> Self {
+        let present = |bytes: &[u8]| bytes.try_into().map_or_else(|_| Self::Entry(bytes.to_vec()), Self::Account);
+        value.map_or(Self::Absent, |bytes| present(bytes.as_ref()))
     }
 
     pub(super) fn bytes(&self) -> Option<&[u8]> {
@@ -70,13 +73,11 @@ pub(super) struct Change {
 }
 
 impl Change {
-    /// Sorts by key and height.
-    pub(super) fn sort(changes: &mut [Self]) {
+    /// Compares by key and height.
+    pub(super) fn compare(&self, other: &Self) -> Ordering {
         // Numbers compare much faster than keys, and the first bytes nearly always differ.
         let prefix = |change: &Self| change.key.0.first_chunk().map(|bytes| u64::from_be_bytes(*bytes));
-        changes.sort_unstable_by(|one, other| {
-            prefix(one).cmp(&prefix(other)).then_with(|| (&one.key, one.height).cmp(&(&other.key, other.height)))
-        });
+        prefix(self).cmp(&prefix(other)).then_with(|| (&self.key, self.height).cmp(&(&other.key, other.height)))
     }
 }
 
@@ -120,7 +121,7 @@ pub(super) fn write_history(
     checkpoint: u64,
     changes: &mut [Change],
 ) -> Result<(), StorageError> {
-    Change::sort(changes);
+    changes.sort_unstable_by(Change::compare);
     let mut run = Run::default();
     for group in changes.chunk_by(|first, second| first.key == second.key) {
         let Some(Change { key, .. }) = group.first() else { continue };

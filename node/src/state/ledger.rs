@@ -23,10 +23,10 @@ use super::history::{Change, encode_log, log_key};
 use super::metrics::LedgerMetrics;
 use super::record::{STATE_KEY, State, TransactionRecord, superseded_key, totals_key};
 use super::restart::LedgerRestart;
-use super::sealing::Unsealed;
 use super::state_entries::StateEntries;
+use super::unsealed::Unsealed;
 use super::{failures, genesis, sealing};
-use crate::storage::{Database, Family, StorageError, Writes};
+use crate::storage::{Database, Family, Slice, StorageError, Writes};
 
 /// The ledger could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -89,7 +89,7 @@ struct BlockState<'a> {
     unwritten: &'a Unwritten,
     old_failures: bool,
     /// Stored receipts of the block's transactions, in block order. Empty if they are not needed.
-    receipts: Vec<Option<Vec<u8>>>,
+    receipts: Vec<Option<Slice>>,
 }
 
 impl bizra_ledger::State for BlockState<'_> {
@@ -291,11 +291,12 @@ impl Ledger {
         state.transactions = state.transactions.saturating_add(receipts.len() as u64);
         (state.fees, state.money, state.next_cutoff) = (sums.fees, sums.money, sums.next_cutoff);
 
+        let mut changes = Vec::with_capacity(accounts.touched().len());
+        accounts::write(&accounts, writes, height, &mut changes)?;
+        self.entries.write(writes, height, &mut changes)?;
+        self.unsealed.note(&changes);
         let first_change = self.changes.len();
-        accounts::write(&accounts, writes, height, &mut self.changes)?;
-        self.entries.write(writes, height, &mut self.changes)?;
-        let log = self.changes.get(first_change..).unwrap_or_default();
-        self.unsealed.note(log);
+        self.changes.extend(changes.into_iter().map(|(change, _)| change));
         accounts::remember(&accounts, &mut self.unwritten);
         let hash = block.digest();
         let summary = BlockSummary::of(hash, &receipts);
@@ -324,7 +325,7 @@ impl Ledger {
                 self.checkpoints.pop_first();
             }
         } else {
-            writes.put(Family::Ledger, &log_key(height), &encode_log(log))?;
+            writes.put(Family::Ledger, &log_key(height), &encode_log(&self.changes[first_change..]))?;
         }
 
         let skipped = skipped.into_iter().filter_map(|(place, id, reason)| {

@@ -24,6 +24,7 @@ mod snapshot;
 mod state_entries;
 #[cfg(test)]
 mod state_tests;
+mod unsealed;
 
 pub use bizra_client::{InclusionProof, ProofError};
 pub use bizra_ledger::{

@@ -15,7 +15,7 @@ use super::failures;
 use super::history;
 use super::pruning::oldest_retained;
 use super::record::{STATE_KEY, State, TransactionRecord};
-use crate::storage::{Database, Family, StorageError};
+use crate::storage::{Database, Family, Slice, StorageError};
 
 /// Maximum attempts of a read that races with the sealing of a checkpoint, which happens at most several times per
 /// second.
@@ -250,9 +250,7 @@ impl LedgerReader {
 
     /// Many accounts, in the order of the addresses.
     pub fn accounts(&self, addresses: &[Address]) -> Result<Vec<Account>, StorageError> {
-        let values = self.database.get_many(Family::Accounts, addresses.iter().map(|address| address.0.as_slice()))?;
-        let decode = |value: Option<Vec<u8>>| value.map_or(Ok(Account::default()), |bytes| Account::decode(&bytes));
-        values.into_iter().map(decode).collect()
+        super::accounts::read(&self.database, addresses)
     }
 
     /// True if the address has a stake or a validator, which lets it send even if its account is empty.
@@ -291,7 +289,7 @@ impl LedgerReader {
     /// The receipts of many transactions, in the order of the ids.
     pub fn transactions(&self, ids: &[TransactionId]) -> Result<Vec<Option<TransactionRecord>>, StorageError> {
         let values = self.database.get_many(Family::Transactions, ids.iter().map(|id| id.0.as_slice()))?;
-        let decode = |(id, value): (&TransactionId, Option<Vec<u8>>)| {
+        let decode = |(id, value): (&TransactionId, Option<Slice>)| {
             value.map(|bytes| TransactionRecord::decode(*id, &bytes)).transpose()
         };
         ids.iter().zip(values).map(decode).collect()

@@ -164,7 +164,7 @@ impl Ledger {
         let epoch = restart.block_epoch;
         let set = self.validators_of_epoch(epoch).ok_or(RestartError::NoSet { number, epoch })?;
         restart.weigh(&set, |owner| self.owner_keys(owner))?;
-        let found = self.state_commitment()?;
+        let found = self.state_commitment();
         if found != restart.state {
             return Err(RestartError::State { number, height, wanted: restart.state, found });
         }

@@ -2,58 +2,19 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use ahash::HashSet;
-use bizra_ledger::{Account, BlockAccounts, Domain, EntryKey, LATTICE_BYTES, LtHash, RECENT_BLOCKS, Touched, merkle};
+use bizra_ledger::{Account, Domain, EntryKey, LATTICE_BYTES, LtHash, RECENT_BLOCKS, merkle};
 use bizra_simplex::Checkpoint;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::{Digest, Height};
 use bizra_transaction::Address;
 
-use super::accounts;
 use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, encode_checkpoint, summary_key};
 use super::history::{Change, Value, log_key, read_log, write_history};
 use super::ledger::Ledger;
 use super::record::{LATTICE_KEY, STATE_KEY, State};
 use super::state_entries;
-use crate::parallel;
+use super::unsealed::Unsealed;
 use crate::storage::{Database, Family, StorageError, Writes};
-
-/// Minimum entries that one core hashes.
-const ENTRIES_PER_CORE_MIN: usize = 1_024;
-
-/// The lattice hash over all entries, partially updated between two checkpoints.
-///
-/// Votes wait while a checkpoint is sealed. To shorten that wait, an entry's old value is removed by the first block
-/// that changes it. Only the new value, which may change again, is added at the checkpoint.
-pub(super) struct Unsealed {
-    /// The hash over all unchanged entries.
-    lattice: LtHash,
-    changed: HashSet<EntryKey>,
-}
-
-impl Unsealed {
-    /// Records changes since the checkpoint, in height order.
-    pub(super) fn note(&mut self, changes: &[Change]) {
-        let first: Vec<&Change> = changes.iter().filter(|change| self.changed.insert(change.key)).collect();
-        update(&mut self.lattice, &first, |sum, Change { key, old, .. }| {
-            old.bytes().into_iter().for_each(|bytes| sum.remove(key, bytes));
-        });
-    }
-}
-
-/// Applies `change` to the hash for each entry, on several cores if there are many.
-fn update<T: Sync>(lattice: &mut LtHash, entries: &[T], change: impl Fn(&mut LtHash, &T) + Sync) {
-    let sum_of = |entries: &[T]| {
-        let mut sum = LtHash::default();
-        for entry in entries {
-            change(&mut sum, entry);
-        }
-        sum
-    };
-    for sum in parallel::map_pieces(entries, ENTRIES_PER_CORE_MIN, sum_of) {
-        lattice.merge(&sum);
-    }
-}
 
 /// The data about blocks since the last checkpoint that the ledger needs at startup.
 pub(super) struct Recovered {
@@ -112,35 +73,21 @@ pub(super) fn recover(database: &Database, executed: u64) -> Result<Recovered, S
         let BlockSummary { transactions_root, receipts_root, .. } = summary(database, height)?;
         leaves.push(BlockSummary::leaf(height, transactions_root, receipts_root));
     }
-    let mut unsealed = Unsealed { lattice, changed: HashSet::default() };
-    unsealed.note(&changes);
+    let with_current_value = |change: &Change| -> Result<_, StorageError> {
+        let value = match change.key.account() {
+            Some(address) => database.get(Family::Accounts, &address.0)?,
+            None => database.get(Family::State, &change.key.0)?,
+        };
+        Ok((change.clone(), Value::entry(value)))
+    };
+    let unsealed = Unsealed::recover(lattice, &changes.iter().map(with_current_value).collect::<Result<Vec<_>, _>>()?);
     Ok(Recovered { unsealed, changes, leaves, recent: recent_blocks(database, executed)? })
 }
 
 impl Ledger {
     /// Commitment to the state after the executed block, also between checkpoints.
-    pub fn state_commitment(&self) -> Result<Digest, StorageError> {
-        Ok(commitment(&self.lattice()?, &self.state, &self.recent))
-    }
-
-    /// The lattice hash over all entries after the executed block.
-    fn lattice(&self) -> Result<LtHash, StorageError> {
-        let mut accounts = BlockAccounts::default();
-        let mut others = Vec::new();
-        for key in &self.unsealed.changed {
-            match key.account() {
-                Some(address) => _ = accounts.mention(address),
-                None => others.push(*key),
-            }
-        }
-        accounts::load(&mut accounts, &self.unwritten, &self.database)?;
-        let entry =
-            |touched: &Touched| (EntryKey::of(Domain::Account, touched.address), Value::account(touched.account));
-        let mut entries: Vec<_> = accounts.touched().iter().map(entry).collect();
-        entries.extend(others.iter().copied().zip(self.entries.get_many(&others)?));
-        let mut lattice = self.unsealed.lattice.clone();
-        update(&mut lattice, &entries, |sum, (key, now)| now.bytes().into_iter().for_each(|bytes| sum.add(key, bytes)));
-        Ok(lattice)
+    pub fn state_commitment(&self) -> Digest {
+        commitment(&self.unsealed.lattice(), &self.state, &self.recent)
     }
 
     /// Seals the executed height, which must be a checkpoint height.
@@ -148,18 +95,16 @@ impl Ledger {
         writes.include_deferred();
         let height = self.state.executed;
         write_history(writes, height, &mut self.changes)?;
+        let lattice = self.unsealed.seal(&self.changes);
         self.changes.clear();
         for logged in height.saturating_sub(CHECKPOINT_INTERVAL) + 1..height {
             writes.delete(Family::Ledger, &log_key(logged))?;
         }
         let receipts = merkle::root(&std::mem::take(&mut self.leaves));
-        let lattice = self.lattice()?;
-        let state = commitment(&lattice, &self.state, &self.recent);
+        let state = commitment(lattice, &self.state, &self.recent);
         let checkpoint = Checkpoint { height: Height(height), state, receipts };
         writes.put(Family::Ledger, &checkpoint_key(height), &encode_checkpoint(&checkpoint))?;
-        writes.put(Family::Ledger, LATTICE_KEY, &encode_lattice(&lattice, &self.state))?;
-        self.unsealed.lattice = lattice;
-        self.unsealed.changed.clear();
+        writes.put(Family::Ledger, LATTICE_KEY, &encode_lattice(lattice, &self.state))?;
         Ok(checkpoint)
     }
 }

@@ -1,8 +1,6 @@
 //! Reads and changes state entries other than accounts. A block's assets and holdings are read together in advance.
 //! The other entries are few, so they are read on demand.
 
-use std::collections::hash_map::Entry;
-
 use ahash::HashMap;
 use bizra_ledger::{Domain, Entries, EntryKey};
 
@@ -27,12 +25,12 @@ impl StateEntries {
         self.block.iter().filter_map(|(key, (_, now))| Some((key, now.bytes()?)))
     }
 
-    /// Adds the block's changes to the turn's writes, and the previous values to the block's log in key order.
+    /// Adds the block's changes to the turn's writes, and to `changes` in key order, each with its new value.
     pub(super) fn write(
         &mut self,
         writes: &mut Writes<'_>,
         height: u64,
-        changes: &mut Vec<Change>,
+        changes: &mut Vec<(Change, Value)>,
     ) -> Result<(), StorageError> {
         let first = changes.len();
         for (key, (old, now)) in std::mem::take(&mut self.block) {
@@ -43,23 +41,16 @@ impl StateEntries {
                 Some(value) => writes.put(Family::State, &key.0, value)?,
                 None => writes.delete(Family::State, &key.0)?,
             }
-            changes.push(Change { key, height, old });
+            changes.push((Change { key, height, old }, now.clone()));
             self.unwritten.insert(key, now);
         }
-        Change::sort(&mut changes[first..]);
+        changes[first..].sort_unstable_by(|(one, _), (other, _)| one.compare(other));
         Ok(())
     }
 
     /// Clears the unwritten changes after they are committed to the database.
     pub(super) fn clear(&mut self) {
         self.unwritten.clear();
-    }
-
-    /// Reads the current values of many entries, in the order of the keys.
-    pub(super) fn get_many(&self, keys: &[EntryKey]) -> Result<Vec<Value>, StorageError> {
-        let stored = self.database.get_many(Family::State, keys.iter().map(|key| key.0.as_slice()))?;
-        let current = |(key, stored)| self.in_memory(key).cloned().unwrap_or_else(|| Value::entry(stored));
-        Ok(keys.iter().zip(stored).map(current).collect())
     }
 
     fn in_memory(&self, key: &EntryKey) -> Option<&Value> {
@@ -86,10 +77,11 @@ impl Entries for StateEntries {
 
     fn prefetch(&mut self, keys: &[EntryKey]) -> Result<(), StorageError> {
         self.block.reserve(keys.len());
-        for (key, value) in keys.iter().zip(self.get_many(keys)?) {
-            if let Entry::Vacant(entry) = self.block.entry(*key) {
-                entry.insert((value.clone(), value));
-            }
+        let keys: Vec<_> = keys.iter().filter(|key| self.in_memory(key).is_none()).collect();
+        let stored = self.database.get_many(Family::State, keys.iter().map(|key| key.0.as_slice()))?;
+        for (key, stored) in keys.into_iter().zip(stored) {
+            let value = Value::entry(stored);
+            self.block.insert(*key, (value.clone(), value));
         }
         Ok(())
     }

@@ -3,18 +3,23 @@
 //! Every write of an account passes through the cache, and only writes fill it. A cached value is therefore never
 //! stale, and queries cannot evict the accounts that execution needs.
 
-use ahash::{HashMap, RandomState};
-use bizra_ledger::{Account, Domain, EntryKey};
+use ahash::RandomState;
+use bizra_ledger::{Account, Domain};
+use hashbrown::HashTable;
 
 use super::Family;
 
+/// The address of an account or the ID of a holding, with the family that tells them apart.
+pub(super) type CacheKey<'a> = (Family, &'a [u8; 32]);
+
 /// Returns the key in the cache, if the cache holds entries of this kind.
-pub(super) fn cache_key(family: Family, key: &[u8]) -> Option<EntryKey> {
-    match family {
-        Family::Accounts => Some(EntryKey::new(Domain::Account, key.try_into().ok()?)),
-        Family::State if key.first() == Some(&(Domain::Holding as u8)) => key.try_into().ok().map(EntryKey),
-        _ => None,
-    }
+pub(super) fn cache_key(family: Family, key: &[u8]) -> Option<CacheKey<'_>> {
+    let id = match family {
+        Family::Accounts => key,
+        Family::State => key.strip_prefix(&[Domain::Holding as u8])?,
+        _ => return None,
+    };
+    Some((family, id.try_into().ok()?))
 }
 
 /// Votes would wait while a single table of this size grows.
@@ -23,38 +28,68 @@ const SHARDS: usize = 1_024;
 /// What a hash table with 2,048 buckets holds. All shards together hold 1.8 million entries in 100 MiB.
 const SHARD_ACCOUNTS_MAX: usize = 1_792;
 
+#[derive(Clone)]
+#[repr(C)]
+struct Cached {
+    id: [u8; 32],
+    value: [u8; Account::BYTES],
+    family: Family,
+}
+
+impl Cached {
+    fn key(&self) -> CacheKey<'_> {
+        (self.family, &self.id)
+    }
+}
+
 pub(super) struct AccountCache {
-    shards: Vec<HashMap<EntryKey, [u8; Account::BYTES]>>,
-    /// Senders choose their recipients' addresses, but must not be able to choose a shard.
+    shards: Vec<HashTable<Cached>>,
+    /// Senders choose their recipients' addresses, but must not be able to choose a shard or a bucket.
     hasher: RandomState,
 }
 
 impl Default for AccountCache {
     fn default() -> Self {
-        Self { shards: vec![HashMap::default(); SHARDS], hasher: RandomState::new() }
+        Self { shards: vec![HashTable::new(); SHARDS], hasher: RandomState::new() }
     }
 }
 
+/// A table uses the lowest and the highest bits of a hash, so the shard depends on others.
+fn shard_of(hash: u64) -> usize {
+    (hash >> 32) as usize % SHARDS
+}
+
 impl AccountCache {
-    fn shard_of(&self, key: &EntryKey) -> usize {
-        self.hasher.hash_one(key) as usize % SHARDS
+    pub(super) fn get(&self, key: CacheKey<'_>) -> Option<&[u8]> {
+        let hash = self.hasher.hash_one(key.1);
+        Some(&self.shards[shard_of(hash)].find(hash, |cached| cached.key() == key)?.value)
     }
 
-    pub(super) fn get(&self, key: &EntryKey) -> Option<&[u8]> {
-        Some(self.shards[self.shard_of(key)].get(key)?)
+    /// Loads the entries into the CPU's caches. A lookup waits twice for main memory, and only in a loop as short as
+    /// this one does the CPU overlap the waits of many keys.
+    pub(super) fn prefetch<'k>(&self, keys: impl Iterator<Item = CacheKey<'k>>) {
+        let hashes: Vec<u64> = keys.map(|(_, id)| self.hasher.hash_one(id)).collect();
+        let candidates = hashes.into_iter().filter_map(|hash| self.shards[shard_of(hash)].find(hash, |_| true));
+        // An entry may span two cache lines.
+        std::hint::black_box(candidates.fold(0, |sum, cached| sum ^ cached.id[0] ^ cached.family as u8));
     }
 
     /// Records a write or a deletion. A full shard is emptied, and its busy accounts return with their next write.
-    pub(super) fn update(&mut self, key: &EntryKey, value: Option<&[u8]>) {
-        let index = self.shard_of(key);
-        let shard = &mut self.shards[index];
-        if let Some(account) = value.and_then(|value| value.try_into().ok()) {
-            if shard.len() >= SHARD_ACCOUNTS_MAX {
-                shard.clear();
+    pub(super) fn update(&mut self, key: CacheKey<'_>, value: Option<&[u8]>) {
+        let hash = self.hasher.hash_one(key.1);
+        let found = self.shards[shard_of(hash)].find_entry(hash, |cached| cached.key() == key);
+        match (found, value.and_then(|value| value.try_into().ok())) {
+            (Ok(entry), Some(value)) => entry.into_mut().value = value,
+            (Ok(entry), None) => _ = entry.remove(),
+            (Err(absent), Some(value)) => {
+                let shard = absent.into_table();
+                if shard.len() >= SHARD_ACCOUNTS_MAX {
+                    shard.clear();
+                }
+                let cached = Cached { id: *key.1, value, family: key.0 };
+                shard.insert_unique(hash, cached, |cached| self.hasher.hash_one(cached.id));
             }
-            shard.insert(*key, account);
-        } else {
-            shard.remove(key);
+            (Err(_), None) => {}
         }
     }
 }
@@ -62,17 +97,23 @@ impl AccountCache {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+    use bizra_ledger::EntryKey;
+
     use super::super::Database;
     use super::*;
 
     #[test]
     fn the_cache_holds_a_million_accounts_and_stays_bounded_beyond_its_limit() {
         let (mut cache, key) =
-            (AccountCache::default(), |number: u128| EntryKey::numbered(Domain::Account, number as u64));
+            (AccountCache::default(), |number: u128| [number.to_be_bytes(); 2].as_flattened().try_into().unwrap());
         for number in 0..2_000_000 {
-            cache.update(&key(number), Some(&number.to_be_bytes()));
+            cache.update((Family::Accounts, &key(number)), Some(&number.to_be_bytes()));
             if number == 1_000_000 {
-                assert!((0..number).all(|number| cache.get(&key(number)) == Some(&number.to_be_bytes())));
+                assert!(
+                    (0..number)
+                        .all(|number| cache.get((Family::Accounts, &key(number))) == Some(&number.to_be_bytes()))
+                );
+                assert_eq!(cache.get((Family::State, &key(number))), None, "a holding is not the account with its ID");
             }
         }
         assert!(cache.shards.iter().all(|shard| shard.capacity() <= SHARD_ACCOUNTS_MAX));

@@ -14,7 +14,7 @@ use super::account_cache::{AccountCache, cache_key};
 use super::recent::{Key as Id, Value as Receipt};
 
 /// A key or a value. Those of accounts and holdings fit without an allocation.
-pub(super) type Slice = SmallVec<[u8; 36]>;
+pub type Slice = SmallVec<[u8; 36]>;
 
 /// A key's new value, or its deletion.
 pub(super) type Update = (Family, Slice, Option<Slice>);
@@ -44,10 +44,15 @@ impl Deferred {
     pub(super) fn get(&self, family: Family, key: &[u8]) -> Found<'_> {
         let found = match family {
             Family::Transactions => self.receipts.get(key).map(|receipt| Some(receipt.as_slice())),
-            _ if let Some(value) = cache_key(family, key).and_then(|key| self.accounts.get(&key)) => Some(Some(value)),
+            _ if let Some(value) = cache_key(family, key).and_then(|key| self.accounts.get(key)) => Some(Some(value)),
             family => self.families[family as usize].get(key).map(Option::as_deref),
         };
         found.map_or(Found::NotDeferred, Found::Here)
+    }
+
+    /// Speeds up the lookups of these keys that follow.
+    pub(super) fn prefetch(&self, family: Family, keys: &[&[u8]]) {
+        self.accounts.prefetch(keys.iter().filter_map(|key| cache_key(family, key)));
     }
 
     /// The deferred updates of a family from a key on, in key order.
@@ -72,9 +77,10 @@ impl Deferred {
 
     /// Passes the updates of accounts and holdings to their cache.
     pub(super) fn cache(&mut self, updates: &[Update]) {
+        self.accounts.prefetch(updates.iter().filter_map(|(family, key, _)| cache_key(*family, key)));
         for (family, key, value) in updates {
             if let Some(key) = cache_key(*family, key) {
-                self.accounts.update(&key, value.as_deref());
+                self.accounts.update(key, value.as_deref());
             }
         }
     }

@@ -32,14 +32,14 @@ fn assert_has_the_turn(database: &Database) {
     let keys: [&[u8]; 4] = [b"a", b"b", b"c", b"d"];
     let values = [Some(old.clone()), Some(new.clone()), None, Some(new.clone())];
     assert_eq!(keys.map(|key| database.get(Family::State, key).unwrap()), values);
-    assert_eq!(database.get_many(Family::State, keys.into_iter()).unwrap(), values);
+    assert_eq!(database.get_many(Family::State, keys.into_iter()).unwrap(), values.map(|value| value.map(Into::into)));
     assert_eq!(all(database, Family::State), [(b"a".into(), old), (b"b".into(), new.clone()), (b"d".into(), new)]);
     assert_eq!(database.scan(Family::State, b"c").unwrap().count(), 1);
     let receipt = vec![1; RECEIPT_BYTES];
     assert_eq!(database.get(Family::Transactions, &ID).unwrap().as_ref(), Some(&receipt));
     let ids = [[8; 32], ID];
     let found = database.get_many(Family::Transactions, ids.iter().map(<[u8; 32]>::as_slice)).unwrap();
-    assert_eq!(found, [None, Some(receipt.clone())]);
+    assert_eq!(found, [None, Some(receipt.clone().into())]);
     assert_eq!(all(database, Family::Transactions), [(ID.into(), receipt)]);
 }
 

@@ -33,10 +33,11 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use rocksdb::{Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBPinnableSlice, DBRecoveryMode, Options, ReadOptions};
+use rocksdb::{Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBRecoveryMode, Options, ReadOptions};
 
 pub(crate) use bizra_ledger::Fields;
 pub use bizra_ledger::StorageError;
+pub use deferred::Slice;
 use deferred::{Deferred, Found};
 pub use families::Family;
 use families::{COMPRESSION, PRUNED_PERCENT_MAX};
@@ -241,31 +242,29 @@ impl Database {
         &self,
         family: Family,
         keys: impl Iterator<Item = &'k [u8]>,
-    ) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
-        let (mut values, mut missing) = (Vec::new(), Vec::new());
+    ) -> Result<Vec<Option<Slice>>, StorageError> {
+        let keys: Vec<_> = keys.collect();
+        let (mut values, mut missing) = (Vec::with_capacity(keys.len()), Vec::new());
         let deferred = self.deferred();
-        for (place, key) in keys.enumerate() {
+        deferred.prefetch(family, &keys);
+        for (place, key) in keys.iter().enumerate() {
             values.push(match deferred.get(family, key) {
-                Found::Here(value) => value.map(<[u8]>::to_vec),
+                Found::Here(value) => value.map(Slice::from_slice),
                 Found::NotDeferred => {
                     let recent = self.unsorted(family, key)?;
-                    missing.extend(recent.is_none().then_some((place, key)));
-                    recent
+                    missing.extend(recent.is_none().then_some(place));
+                    recent.map(Slice::from_vec)
                 }
             });
         }
         drop(deferred);
-        let read = |missing: &[(usize, &[u8])]| -> Result<Vec<_>, StorageError> {
-            let found = self.db.batched_multi_get_cf(self.family(family)?, missing.iter().map(|(_, key)| *key), false);
-            let resolve = |((place, key), value): (&(usize, &[u8]), Result<Option<DBPinnableSlice<'_>>, _>)| {
-                let value = value.map_err(failed)?.map_or(Ok(None), |value| self.resolve(family, key, value.to_vec()));
-                Ok((*place, value?))
-            };
-            missing.iter().zip(found).map(resolve).collect()
-        };
-        for piece in crate::parallel::map_pieces(&missing, READS_PER_CORE_MIN, read) {
-            for (place, value) in piece? {
-                values[place] = value;
+        let handle = self.family(family)?;
+        let stored = crate::parallel::map_pieces(&missing, READS_PER_CORE_MIN, |places| {
+            self.db.batched_multi_get_cf(handle, places.iter().map(|place| keys[*place]), false)
+        });
+        for (&place, value) in missing.iter().zip(stored.into_iter().flatten()) {
+            if let Some(value) = value.map_err(failed)? {
+                values[place] = self.resolve(family, keys[place], value.to_vec())?.map(Slice::from_vec);
             }
         }
         Ok(values)

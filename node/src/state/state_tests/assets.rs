@@ -37,7 +37,7 @@ fn a_ledger_from_a_snapshot_has_the_same_assets_keys_and_commitment() {
         joined.execute(block, batches, &mut writes).unwrap();
     }
     writes.commit_unsynced().unwrap();
-    assert_eq!(open(&database).state_commitment().unwrap(), chain.ledger.state_commitment().unwrap());
+    assert_eq!(open(&database).state_commitment(), chain.ledger.state_commitment());
     verify_commitment(&database).unwrap();
     verify_conservation(&database).unwrap();
     let holding = LedgerReader::new(database).holding(EUR, address(2), Some(40)).unwrap();

@@ -36,7 +36,7 @@ pub(super) fn stopped() -> (World, LedgerRestart) {
         height: 45,
         block: world.blocks[45],
         block_epoch: 0,
-        state: world.ledger.state_commitment().unwrap(),
+        state: world.ledger.state_commitment(),
         epoch: EPOCH,
         members: vec![member(1, 101, 100), member(3, 113, 100), member(4, 114, 100), newcomer],
         signers: [1, 2, 3].map(address).into(),
@@ -65,12 +65,12 @@ fn the_commitment_between_checkpoints_is_that_of_the_checkpoint_where_there_is_o
     while world.ledger.executed() < Height(64) {
         world.pay(6, 7, 5);
         let height = world.ledger.executed().0;
-        let now = world.ledger.state_commitment().unwrap();
+        let now = world.ledger.state_commitment();
         assert!(seen.insert(now.0), "height {height}");
         if let Some(checkpoint) = world.ledger.checkpoint(height).unwrap() {
             assert_eq!(now, checkpoint.state, "height {height}");
         }
-        assert_eq!(open_ledger(&world.database).state_commitment().unwrap(), now, "read back at height {height}");
+        assert_eq!(open_ledger(&world.database).state_commitment(), now, "read back at height {height}");
     }
 }
 
