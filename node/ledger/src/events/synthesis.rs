@@ -205,8 +205,8 @@ impl BlockEvents {
             let (nonce, fee) = (terms.nonce, terms.fee.saturating_add(charge.unwrap_or_default()));
             this.push(events, Some(of), EventData::TransactionApplied { sender, nonce, fee, kind: request.kind });
             match action {
-                AnyAction::Transfer { recipient, amount, memo } => {
-                    let memo = memo.to_vec();
+                AnyAction::Transfer { recipient, amount, .. } => {
+                    let memo = request.memo;
                     this.push(events, Some(of), EventData::Transferred { sender, recipient, amount, memo });
                     Ok(())
                 }

@@ -1,12 +1,11 @@
 //! Prepares a run that pays in an asset: the first account issues one and mints it to all accounts.
 
 use bizra_client::Client;
-use bizra_proto::v1::assets_client::AssetsClient;
-use bizra_proto::v1::{GetChainResponse, ListAssetsRequest};
+use bizra_proto::v1::GetChainResponse;
 use bizra_simplex::types::Digest;
 use bizra_transaction::{
-    ACTIONS_MAX, AnyAction, AssetCode, AssetDefinition, AssetId, Envelope, Instruction, Powers, Roles, SUPPLY_MAX,
-    Terms, UnsignedTransaction,
+    ACTIONS_MAX, Address, AnyAction, AssetCode, AssetDefinition, AssetId, Envelope, Instruction, Powers, Roles,
+    SUPPLY_MAX, Terms, UnsignedTransaction,
 };
 use bytes::Bytes;
 use ed25519_zebra::SigningKey;
@@ -60,7 +59,7 @@ pub(super) async fn issue(
 ) -> Result<AssetLoad, CliError> {
     progress(format_args!("minting an asset to {} accounts", keys.len()));
     let (Some(genesis_hash), Some(code), Some(key)) =
-        (crate::hexadecimal::parse(&chain.genesis_hash).map(Digest), AssetCode::new("LOAD"), keys.first())
+        (Client::genesis_hash(chain), AssetCode::new("LOAD"), keys.first())
     else {
         return Err(CliError::failed("the node reports an invalid genesis hash"));
     };
@@ -73,7 +72,7 @@ pub(super) async fn issue(
     let definition =
         AssetDefinition { code, decimals: 0, cap: SUPPLY_MAX, powers: Powers::default(), roles: Roles::all(issuer) };
     apply_all(client, vec![next(vec![Instruction::CreateAsset(definition)])?]).await?;
-    let (asset, amount) = (newest_of(client, &issuer.0).await?, SUPPLY_MAX / keys.len() as u64);
+    let (asset, amount) = (newest_of(client, issuer).await?, SUPPLY_MAX / keys.len() as u64);
     let mint = |key| Instruction::Mint { asset, recipient: owner_key::address(key), amount };
     for group in keys.chunks(ACTIONS_MAX * TRANSFERS_AT_ONCE) {
         let mints =
@@ -83,14 +82,13 @@ pub(super) async fn issue(
     Ok(AssetLoad { genesis_hash, asset, payments })
 }
 
-async fn newest_of(client: &Client, issuer: &[u8]) -> Result<AssetId, CliError> {
-    let (mut service, mut after, mut newest) = (AssetsClient::new(client.channel()), 0, None);
+async fn newest_of(client: &Client, issuer: Address) -> Result<AssetId, CliError> {
+    let (mut after, mut newest) = (AssetId::COIN, None);
     loop {
-        let page = service.list_assets(ListAssetsRequest { after, limit: 0 }).await.map_err(CliError::failed)?;
-        let assets = page.into_inner().assets;
-        newest = assets.iter().rfind(|asset| asset.issuer == issuer).map(|asset| AssetId(asset.asset)).or(newest);
+        let assets = client.assets(after).await?.value;
+        newest = assets.iter().rfind(|(_, asset)| asset.issuer == issuer).map(|(id, _)| *id).or(newest);
         match assets.last() {
-            Some(last) => after = last.asset,
+            Some((last, _)) => after = *last,
             None => return newest.ok_or_else(|| CliError::failed("the node does not list the new asset yet; retry")),
         }
     }
