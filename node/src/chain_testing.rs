@@ -208,7 +208,7 @@ impl TestChain {
         let ends = named >= (epoch.0 + 1) * EPOCH_BLOCKS;
         let boundary = ends.then(|| {
             let next = self.ledger.validators_of_epoch(epoch.0 + 1).unwrap();
-            let make = |store: &SnapshotStore| store.make(&self.database, epoch.0 * EPOCH_BLOCKS, 0, &false.into());
+            let make = |store: &SnapshotStore| store.make(&self.database, epoch.0 * EPOCH_BLOCKS, 0);
             let snapshot = self.snapshots.as_ref().filter(|_| epoch.0 > 0).map(make).transpose().unwrap();
             Boundary { validators: next.hash(), snapshot: snapshot.unwrap_or_default(), version: Version(next.version) }
         });

@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
 
 use bizra_simplex::Block;
 use bizra_simplex::types::{Epoch, Height};
@@ -127,7 +126,7 @@ impl Restore<'_> {
         let oldest = LedgerReader::new(database.clone()).oldest()?;
         for proven in replay.proven.iter().flatten().filter(|proven| proven.cutoff.0 >= oldest) {
             (self.progress)(format!("creating the snapshot at height {} for peers", proven.cutoff));
-            if store.make(&database, proven.cutoff.0, 0, &AtomicBool::new(false))? != proven.root {
+            if store.make(&database, proven.cutoff.0, 0)? != proven.root {
                 let what = format!("the restored state at height {} differs from the signed snapshot", proven.cutoff);
                 return Err(StorageError::Corrupt(what).into());
             }

@@ -1,7 +1,5 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
-use std::sync::atomic::AtomicBool;
-
 use bizra_driver::light::ChainRules;
 use bizra_driver::{Member, PublicKey, Restarts, validators_hash};
 use bizra_proto::ceremony::{Genesis, GenesisAccount, GenesisValidator};
@@ -126,9 +124,7 @@ impl Holder {
             writes.commit_unsynced().unwrap();
             blocks.finalized_to(&block);
             if height.is_multiple_of(EPOCH_BLOCKS) {
-                store
-                    .make_with(chunker.take().unwrap_or_default(), &database, height, height, &AtomicBool::new(false))
-                    .unwrap();
+                store.make_with(chunker.take().unwrap_or_default(), &database, height, height, || Ok(())).unwrap();
             }
             if ends {
                 epoch = epoch.next();

@@ -4,14 +4,24 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use prometheus::{IntCounter, IntGauge};
 
+use super::chunk::Chunker;
 use super::store::{SnapshotError, SnapshotStore};
 use crate::block_store::BlockStore;
 use crate::state::{LedgerReader, cutoffs_since};
 use crate::storage::Database;
+
+/// Pause after each chunk. All validators begin a snapshot at the same height, and would otherwise slow down together.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// Limit on the pauses of one snapshot, which are enough for a million accounts.
+const PAUSES_MAX: u32 = 60;
+
+/// The thread pauses only while more blocks remain until the root is needed: three quarters of a default epoch.
+const SPARE_BLOCKS_MIN: u64 = 3_072;
 
 /// Metrics of snapshot creation.
 #[derive(Clone)]
@@ -103,18 +113,45 @@ fn make_missing(
     stopped: &AtomicBool,
 ) -> Result<(), SnapshotError> {
     let reader = LedgerReader::new(database.clone());
-    let needed = reader.parameters()?.epoch_blocks.saturating_mul(blocks.epoch()?.0);
+    let epoch_blocks = reader.parameters()?.epoch_blocks;
+    let needed = epoch_blocks.saturating_mul(blocks.epoch()?.0);
     let mut cutoffs = cutoffs_since(database, needed)?;
     let oldest = reader.oldest()?;
     cutoffs.retain(|cutoff| *cutoff >= oldest && store.root(*cutoff).is_none());
     for cutoff in cutoffs.into_iter().rev() {
-        let start = Instant::now();
-        let root = store.make(database, cutoff, needed, stopped)?;
+        let (start, mut pauses) = (Instant::now(), 0);
+        let check_running = || if stopped.load(Ordering::Relaxed) { Err(SnapshotError::Stopped) } else { Ok(()) };
+        check_running()?;
+        let root = store.make_with(Chunker::default(), database, cutoff, needed, || {
+            if may_pause(pauses, reader.totals()?.height, cutoff.saturating_add(epoch_blocks)) {
+                std::thread::sleep(PAUSE);
+                pauses += 1;
+            }
+            check_running()
+        })?;
         let chunks = store.manifest(cutoff).map_or(0, |manifest| manifest.hashes.len());
-        let milliseconds = start.elapsed().as_millis() as u64;
-        tracing::info!(cutoff, %root, chunks, milliseconds, "snapshot created");
+        let milliseconds = start.elapsed().saturating_sub(PAUSE * pauses).as_millis() as u64;
+        tracing::info!(cutoff, %root, chunks, milliseconds, pauses, "snapshot created");
         metrics.made_height.set(cutoff.cast_signed());
         made();
     }
     Ok(())
+}
+
+fn may_pause(pauses: u32, executed: u64, next_cutoff: u64) -> bool {
+    pauses < PAUSES_MAX && next_cutoff.saturating_sub(executed) > SPARE_BLOCKS_MIN
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_pauses_only_early_in_a_long_epoch() {
+        assert!(may_pause(0, 4_100, 8_192));
+        assert!(!may_pause(PAUSES_MAX, 4_100, 8_192), "a large state");
+        assert!(!may_pause(0, 5_120, 8_192), "later in the epoch");
+        assert!(!may_pause(0, 9_000, 8_192), "a boundary waits");
+        assert!(!may_pause(0, 256, 512), "a short epoch");
+    }
 }

@@ -8,7 +8,6 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bizra_driver::wire::MANIFEST_PAGE_CHUNKS;
@@ -207,35 +206,28 @@ impl SnapshotStore {
 
     /// Creates the snapshot at an executed cut-off height unless it exists, and returns its root. Scans the whole
     /// state, so do not call it on a latency-sensitive thread. Removes old snapshots, except those from `needed` on.
-    /// Setting `stopped` cancels it.
-    pub fn make(
-        &self,
-        database: &Database,
-        cutoff: u64,
-        needed: u64,
-        stopped: &AtomicBool,
-    ) -> Result<Digest, SnapshotError> {
-        self.make_with(Chunker::default(), database, cutoff, needed, stopped)
+    pub fn make(&self, database: &Database, cutoff: u64, needed: u64) -> Result<Digest, SnapshotError> {
+        self.make_with(Chunker::default(), database, cutoff, needed, || Ok(()))
     }
 
     /// Like [`Self::make`], with this chunker. The size has no limit, because no epoch can end without its root (E1).
+    /// `between_chunks` may pause, or cancel the snapshot with an error.
     pub(super) fn make_with(
         &self,
         mut chunker: Chunker,
         database: &Database,
         cutoff: u64,
         needed: u64,
-        stopped: &AtomicBool,
+        mut between_chunks: impl FnMut() -> Result<(), SnapshotError>,
     ) -> Result<Digest, SnapshotError> {
         if let Some(root) = self.root(cutoff) {
             return Ok(root);
         }
         let mut snapshot = self.begin(cutoff)?;
-        let mut write = |chunk: Vec<u8>| {
-            if stopped.load(Ordering::Relaxed) { Err(SnapshotError::Stopped) } else { snapshot.push(&chunk) }
-        };
-        read_snapshot(database, cutoff, |item: SnapshotItem| chunker.push(&item).map_or(Ok(()), &mut write))?;
-        chunker.finish().map_or(Ok(()), &mut write)?;
+        read_snapshot(database, cutoff, |item: SnapshotItem| {
+            chunker.push(&item).map_or(Ok(()), |chunk| snapshot.push(&chunk).and_then(|()| between_chunks()))
+        })?;
+        chunker.finish().map_or(Ok(()), |chunk| snapshot.push(&chunk))?;
         let root = snapshot.finish()?;
         self.remove_old(needed)?;
         Ok(root)
