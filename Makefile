@@ -287,9 +287,10 @@ flood: build-dist ## Flood validators with hostile clients and peers at RATE=300
 	@$(DIST)/bizra-faults flood --node $(DIST)/bizra-node --rate $(or $(RATE),3000)
 
 .PHONY: bench-edge
-bench-edge: build-dist ## Measure the latency that full nodes and gateways add at RATE=10000; JSON in target/bench/edge.json
+bench-edge: build-dist ## Measure the latency that full nodes and gateways add at RATE=10000 (MODE=signed checks signatures); JSON in target/bench/edge.json
 	@scripts/step.sh build-bench-edge $(BUILD_DIST) --bin bizra-bench-edge
-	@BIZRA_EDGE_BIN=$$(tests/edge/build.sh) $(DIST)/bizra-bench-edge --node $(DIST)/bizra-node $(if $(RATE),--rate $(RATE))
+	@BIZRA_EDGE_BIN=$$(tests/edge/build.sh) $(DIST)/bizra-bench-edge --node $(DIST)/bizra-node $(if $(RATE),--rate $(RATE)) \
+		$(if $(filter signed,$(MODE)),--signed)
 
 .PHONY: bench-projections
 bench-projections: build-dist ## Measure how fast TRANSACTIONS=200000 reach PostgreSQL and Kafka, against plain COPY and a plain producer; JSON in target/bench/
@@ -304,10 +305,10 @@ bench-traces: build-dist ## Measure throughput with and without tracing to a rea
 	@BIZRA_JAEGER=$$(tests/monitoring/go.sh jaeger) BIZRA_NODE_BINARY=$(DIST)/bizra-node $(DIST)/bizra-bench-traces
 
 .PHONY: bench-peer
-bench-peer: build-dist ## Compare BIZRA with stock and tuned CometBFT (20 minutes, or 4 with QUICK=1); JSON in target/bench/peer.json
+bench-peer: build-dist ## Compare BIZRA with stock and tuned CometBFT (20 minutes; less with MODE=signed|opaque or QUICK=1); JSON in target/bench/peer.json
 	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
 	@scripts/step.sh build-peer bench/cometbft/build.sh
-	@$(DIST)/bizra-bench --node $(DIST)/bizra-node peer --programs "$$(bench/cometbft/build.sh)" $(if $(QUICK),--quick)
+	@$(DIST)/bizra-bench --node $(DIST)/bizra-node $(if $(MODE),--mode $(MODE)) peer --programs "$$(bench/cometbft/build.sh)" $(if $(QUICK),--quick)
 
 .PHONY: bench-regions
 bench-regions: build-dist ## Compare latency and traffic with CometBFT at RATE=1000 and DELAYS=0,10,20,25,45 ms one way (RUNS=3, ten minutes); JSON in target/bench/

@@ -115,6 +115,8 @@ fn measure(arguments: &Arguments, stack: &Stack, way: &str, targets: &[String], 
     load.args(["load", "--output", "json", "--accounts", "10000", "--drain", "15"]);
     load.args(["--rate", &arguments.rate.to_string(), "--duration", &arguments.seconds.to_string(), "--tokens"])
         .arg(tokens);
+    // Real clients do not sign on the validators' CPUs.
+    load.args(["--pattern", "random", "--sign-ahead", &arguments.seconds.min(60).to_string()]);
     for target in targets.iter().cycle().take(STREAMS) {
         load.args(["--target", target]);
     }

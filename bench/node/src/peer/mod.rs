@@ -95,6 +95,18 @@ impl Subject {
         }
     }
 
+    /// A comparison of one mode has only the subjects that the mode's target refers to.
+    fn belongs_to(self, mode: Option<Mode>) -> bool {
+        mode.is_none_or(|mode| match self {
+            Self::Ours(ours) => ours == mode,
+            Self::Comet(Settings::Stock, _)
+            | Self::Comet(_, Application::SignedInBlocks)
+            | Self::CometWithItsOwnTools => false,
+            Self::Comet(_, Application::Signed) => mode == Mode::Signed,
+            Self::Comet(_, Application::Kvstore) => mode == Mode::Opaque,
+        })
+    }
+
     /// Number of rates to try between rungs. The fixed rates are sufficient for the two reference subjects.
     const fn refinements(self) -> u32 {
         match self {
@@ -154,6 +166,7 @@ pub(crate) fn compare(bench: &Arguments, arguments: &PeerArguments) -> Result<bo
     let rungs = || if arguments.quick { RUNGS_QUICK.to_vec() } else { RUNGS.to_vec() };
     let mut sides: Vec<Side> = SUBJECTS
         .into_iter()
+        .filter(|subject| subject.belongs_to(bench.mode))
         .map(|subject| {
             let refinements = if arguments.quick { 0 } else { subject.refinements() };
             Side { subject, seconds, ladder: Ladder::new(rungs(), refinements), runs: Vec::new(), failures: Vec::new() }

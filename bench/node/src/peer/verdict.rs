@@ -11,7 +11,7 @@ use crate::load::Run;
 use bizra_signature_cost::CheckCost;
 
 /// Minimum ratio of `signed` throughput to that of CometBFT with signature verification.
-const SIGNED_MIN: f64 = 6.0;
+const SIGNED_MIN: f64 = 8.0;
 /// Minimum ratio of `signed` throughput to the CPUs' signature verification capacity.
 const CEILING_SHARE_MIN: f64 = 0.65;
 /// Minimum ratio of `opaque` throughput to that of CometBFT without signature verification.
@@ -77,7 +77,7 @@ pub(super) fn evaluate(sides: &[Side], check: CheckCost) -> Verdicts {
     let mut verdicts = vec![
         signed.over("peak rate", Side::finalised_max, &best, None),
         signed.over(IN_TIME, Side::finalised_in_time_max, &best, None),
-        near,
+        signed.takes_part(signed.ours).then_some(near),
         opaque.over("peak rate", Side::finalised_max, &best, Some(OPAQUE_MIN)),
         opaque.over(IN_TIME, Side::finalised_in_time_max, &best, None),
     ];
@@ -86,12 +86,13 @@ pub(super) fn evaluate(sides: &[Side], check: CheckCost) -> Verdicts {
         verdicts.push(signed.over("peak rate", Side::finalised_max, &peer, aim));
         verdicts.push(signed.over(IN_TIME, Side::finalised_in_time_max, &peer, None));
     }
+    let tuned = [best[0], best[1], Subject::Comet(Settings::Tuned, Application::Signed)];
     for ours in [&signed, &opaque] {
         for point in ["p50", "p99"] {
-            verdicts.push(ours.least_lead(point, &best));
+            verdicts.push(ours.takes_part(ours.ours).then(|| ours.least_lead(point, &tuned)));
         }
     }
-    Verdicts(verdicts)
+    Verdicts(verdicts.into_iter().flatten().collect())
 }
 
 /// Compares one BIZRA mode with the other subjects.
@@ -109,25 +110,32 @@ impl<'a> Comparison<'a> {
         self.sides.iter().find(|side| side.subject == subject && !side.runs.is_empty())
     }
 
+    fn takes_part(&self, subject: Subject) -> bool {
+        self.sides.iter().any(|side| side.subject == subject)
+    }
+
     fn most(&self) -> f64 {
         self.side(self.ours).map_or(0.0, Side::finalised_max)
     }
 
     /// Returns the ratio of our result to the best peer's. It is infinite if only the peer's result is zero, and absent
     /// if both are.
-    fn over(&self, what: &str, figure: fn(&Side) -> f64, peers: &[Subject], aim: Option<f64>) -> Verdict {
+    fn over(&self, what: &str, figure: fn(&Side) -> f64, peers: &[Subject], aim: Option<f64>) -> Option<Verdict> {
+        if !self.takes_part(self.ours) || !peers.iter().any(|peer| self.takes_part(*peer)) {
+            return None;
+        }
         let theirs = peers.iter().filter_map(|peer| Some((figure(self.side(*peer)?), peer.name())));
         let theirs = theirs.max_by(|(one, _), (other, _)| one.total_cmp(other));
         let ours = self.side(self.ours).map(figure);
         let name = self.ours.name();
-        match ours.zip(theirs) {
+        Some(match ours.zip(theirs) {
             Some((ours, (theirs, peer))) => {
                 let what = format!("{name}, {what}, relative to {peer} ({ours:.0} / {theirs:.0})");
                 // Zero divided by zero is undefined.
                 Verdict { what, value: (ours > 0.0 || theirs > 0.0).then(|| ours / theirs), aim }
             }
             None => Verdict { what: format!("{name}, {what}: not measured"), value: None, aim },
-        }
+        })
     }
 
     /// Returns the smallest ratio, over all rates, of the fastest peer's latency to ours.
