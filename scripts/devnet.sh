@@ -6,7 +6,12 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/.." && pwd)
 cd "$root"
 scripts/check.sh devnet
+# Download the crates during the setup. The build repeats a failed download and reports its error.
+cargo fetch --locked --target host-tuple &>/dev/null &
+trap 'kill "$!" 2>/dev/null' EXIT
 scripts/setup.sh
+wait
+trap - EXIT
 # Build with the features of the whole workspace, so that later builds reuse the dependencies.
 scripts/step.sh build-node cargo build --release --locked --workspace --bin bizra-node
 echo "bizra-node devnet --rate ${RATE:-500}"
