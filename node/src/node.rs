@@ -40,8 +40,8 @@ use crate::state::{BlockOutcome, Ledger, LedgerError, LedgerMetrics, LedgerReade
 use crate::storage::{Database, Space, StorageError, format};
 use crate::volume::{VolumeMonitor, detect_full_volume, require_working_space};
 
-/// Maximum peer frames queued for the driver before backpressure applies. This is twice what one peer may have
-/// unconsumed in all its lanes, so that a flooding peer cannot crowd out the others.
+/// Maximum peer frames queued for the driver before backpressure applies. This is many times what one peer may have
+/// unconsumed in all its lanes, so that flooding peers cannot crowd out the others.
 const EVENTS_WAITING_MAX: usize = 8_192;
 
 /// How often the configuration file is checked for changes to peers and fencing.

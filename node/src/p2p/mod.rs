@@ -19,9 +19,10 @@
 //! A *remote* peer, in another cluster, shares no CA with this node. It connects to a second port, and proves its key
 //! before its first request ([`remote`]). The `peering` module decides which keys are remote peers.
 //!
-//! Each peer's resource use is bounded per lane: memory by unconsumed bytes, and CPU by bytes per second ([`budget`]).
-//! A peer that sends more delays only itself. Responses are also limited in bytes per second, and excess requests are
-//! dropped. A peer that sends malformed frames is banned temporarily. HTTP/2 pings detect unresponsive peers.
+//! Each peer's resource use is bounded per lane: memory by unconsumed bytes, the delay of other peers by unconsumed
+//! frames, and CPU by bytes per second ([`budget`]). A peer that sends more delays only itself. Responses are also
+//! limited in bytes per second, and excess requests are dropped. A peer that sends malformed frames is banned
+//! temporarily. HTTP/2 pings detect unresponsive peers.
 
 mod budget;
 mod connector;

@@ -21,6 +21,10 @@ const ANSWERS_BURST_BYTES: u64 = 64 << 20;
 /// about 2,000 lookups per second.
 const LOOKUP_COST_BYTES: usize = 16 << 10;
 
+/// Maximum unconsumed frames of one lane. Consensus reads the frames of all peers in order of arrival, and even a tiny
+/// one can cost a signature check, so this bounds how long one peer can delay the votes of the others.
+const UNCONSUMED_FRAMES_MAX: usize = 64;
+
 /// Number of malformed frames within [`MALFORMED_WINDOW`] at which a peer is banned. A node of another build may send a
 /// few, and an honest node of this build sends none.
 const MALFORMED_MAX: u32 = 16;
@@ -99,8 +103,8 @@ impl Incoming {
 
     /// Waits until a frame of this cost fits.
     pub(super) async fn reserve(&self, cost_bytes: usize) -> Result<OwnedSemaphorePermit, Status> {
-        let cost = u32::try_from(cost_bytes.min(self.unconsumed_max_bytes))
-            .map_err(|_| Status::internal("the frame's cost exceeds 32 bits"))?;
+        let cost = cost_bytes.clamp(self.unconsumed_max_bytes / UNCONSUMED_FRAMES_MAX, self.unconsumed_max_bytes);
+        let cost = u32::try_from(cost).map_err(|_| Status::internal("the frame's cost exceeds 32 bits"))?;
         Arc::clone(&self.unconsumed).acquire_many_owned(cost).await.map_err(|_| Status::unavailable("shutting down"))
     }
 }

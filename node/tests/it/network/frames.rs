@@ -138,6 +138,28 @@ async fn unconsumed_frames_apply_backpressure_to_the_peer() {
 }
 
 #[tokio::test]
+async fn only_a_few_tiny_frames_of_each_lane_can_queue_ahead_of_other_peers() {
+    let world = World::new();
+    let (mut alpha, mut beta) = Node::pair(&world).await;
+    alpha.connected(0).await;
+    let (peers, tiny) = (alpha.network.handle().senders(), || Bytes::from_static(b"x"));
+    for _ in 0..100 {
+        peers.broadcast(tiny());
+        peers.broadcast_batch(tiny());
+        peers.broadcast_request(tiny());
+    }
+    let mut waiting = Vec::new();
+    while waiting.len() < 3 * 64 {
+        waiting.push(beta.next_inbound().await);
+    }
+    beta.quiet(Duration::from_millis(500), |event| matches!(event, NetworkEvent::Frame(_))).await;
+    drop(waiting);
+    for _ in 3 * 64..300 {
+        beta.next_frame().await;
+    }
+}
+
+#[tokio::test]
 async fn the_error_for_a_port_in_use_names_the_address() {
     let world = World::new();
     let taken = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
