@@ -9,7 +9,7 @@ use bizra_simplex::types::{Digest, Epoch, Millis, ValidatorIndex, View};
 use crate::batch::Batch;
 use crate::origin_queues::OriginQueues;
 use crate::ports::PublicKey;
-use crate::quotas::{Charge, Quotas};
+use crate::quotas::{Charge, Quotas, UNORDERED_BATCHES_PER_ORIGIN_MAX};
 use crate::selection;
 
 /// The maximum bytes that one block may order. It limits what every validator must fetch and execute for a vote.
@@ -67,12 +67,25 @@ impl BatchStore {
 
     /// Returns true if this batch is new, and either fits its origin's quota or is needed for one of the `blocks`. A
     /// block needs no further body once its bodies exceed [`BLOCK_BYTES_MAX`], because it is invalid then.
-    pub(crate) fn wants<'a>(&self, digest: Digest, batch: &Batch, mut blocks: impl Iterator<Item = &'a Block>) -> bool {
+    pub(crate) fn wants<'a>(
+        &self,
+        digest: Digest,
+        batch: &Batch,
+        author: PublicKey,
+        mut blocks: impl Iterator<Item = &'a Block>,
+    ) -> bool {
         let is_known =
             self.held.contains_key(&digest) || self.checking.contains_key(&digest) || self.invalid.contains(&digest);
         let needs = |block: &Block| block.batches.contains(&digest) && self.bytes_of(block) <= BLOCK_BYTES_MAX;
-        !is_known
-            && (self.quotas.allows(Charge::of(batch)) || (self.fetches.contains_key(&digest) && blocks.any(needs)))
+        !is_known && (self.has_room(batch, author) || (self.fetches.contains_key(&digest) && blocks.any(needs)))
+    }
+
+    /// The author's queue includes its batches of the previous epoch. If they did not count, a flood would have a whole
+    /// quota verified at once at the start of every epoch.
+    fn has_room(&self, batch: &Batch, author: PublicKey) -> bool {
+        self.quotas.allows(Charge::of(batch))
+            && (planted(Bug::BatchesUncapped)
+                || self.queues.digests_of(author).count() < UNORDERED_BATCHES_PER_ORIGIN_MAX)
     }
 
     /// Returns the size of a block's bodies that are held or being verified.
@@ -281,6 +294,28 @@ mod tests {
     use super::*;
     use bizra_simplex::types::Signature;
     use bytes::Bytes;
+
+    #[test]
+    fn a_new_epoch_gives_a_flooding_origin_no_room_until_its_queue_shrinks() {
+        let batch = |epoch, sequence| {
+            let (origin, payload) = (ValidatorIndex(1), Bytes::from_static(b"x"));
+            let batch = Batch { epoch: Epoch(epoch), origin, sequence, payload, signature: Signature([0; 64]) };
+            (batch.digest(Digest::default()), batch)
+        };
+        let (flooder, mut data) = (PublicKey([1; 32]), BatchStore::default());
+        for (digest, batch) in (0..UNORDERED_BATCHES_PER_ORIGIN_MAX as u64).map(|sequence| batch(3, sequence)) {
+            data.hold(Millis(0), digest, batch, Some(flooder));
+        }
+        let (digest, next) = batch(4, 0);
+        assert!(!data.wants(digest, &next, flooder, [].iter()));
+        assert!(data.wants(digest, &next, PublicKey([2; 32]), [].iter()), "another validator has its index now");
+
+        let listing = |digest| [Block { batches: vec![digest], ..Block::genesis(Digest::default(), 0) }];
+        data.fetch(digest, None, Millis(0));
+        assert!(data.wants(digest, &next, flooder, listing(digest).iter()), "a block needs it");
+        data.order(&listing(batch(3, 0).0));
+        assert!(data.wants(digest, &next, flooder, [].iter()));
+    }
 
     /// D3: a batch expires at the end of the epoch after its own, and a batch of a future epoch is never ordered.
     #[test]

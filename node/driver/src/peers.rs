@@ -39,7 +39,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         };
         let digest = self.digest_of(&batch);
         let waiting = self.undecided.values().map(|awaited| &awaited.block).chain(self.execution.queue());
-        if !self.data.wants(digest, &batch, waiting) {
+        if !self.data.wants(digest, &batch, origin, waiting) {
             return Ok(());
         }
         if !planted(Bug::BatchSignatureUnchecked) && !self.keys.verify(&[(origin, digest.0.to_vec(), batch.signature)])
