@@ -111,6 +111,12 @@ async fn a_pool_is_scaled_through_its_subresource_and_keeps_its_volumes() {
     assert_eq!(node.status.unwrap().power.as_deref(), Some("0"), "a full node holds no vote");
     let network = scenario.wait_for_condition("demo", condition::READY, "True", None).await;
     assert_eq!(network.status.unwrap().validators.desired, 4);
+    eventually("only the validators' pods track their field managers", || async {
+        let pods = pods(&scenario, "").await;
+        let tracked: Vec<_> = pods.iter().filter(|pod| !pod.managed_fields().is_empty()).map(Pod::name_any).collect();
+        if tracked == ["demo-v0", "demo-v1", "demo-v2", "demo-v3"] { Ok(()) } else { Err(tracked.join(", ")) }
+    })
+    .await;
 
     let validators = || async {
         let pods = pods(&scenario, "app.kubernetes.io/component=validator").await;

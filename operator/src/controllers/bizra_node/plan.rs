@@ -681,13 +681,14 @@ impl Planner<'_> {
     /// Updates a pod annotation when a mounted file has changed. The kubelet then refreshes the mounts immediately
     /// instead of a minute later.
     fn touch(&mut self, existing: &Pod) {
-        let documents = self.documents();
-        if let Some(documents) = documents
-            && pod::annotation(&existing.metadata, labels::DOCUMENTS) != Some(&documents)
-        {
-            let patch = json!({"metadata": {"annotations": {labels::DOCUMENTS: documents}}});
-            self.step(Write::merge_pod(existing, patch), None);
+        let previous = pod::annotation(&existing.metadata, labels::DOCUMENTS);
+        let Some(documents) = self.documents().filter(|documents| previous != Some(documents)) else { return };
+        let mut patch = json!({"metadata": {"annotations": {labels::DOCUMENTS: documents}}});
+        if previous.is_none() && self.component() == Component::FullNode {
+            // One empty entry stops the tracking of field managers, which makes each write to the pod cheaper (ADR 0070).
+            patch["metadata"]["managedFields"] = json!([{}]);
         }
+        self.step(Write::merge_pod(existing, patch), None);
     }
 
     /// Updates the component label by which the disruption budget selects validators. The pod of a node that became a
