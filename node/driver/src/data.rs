@@ -7,9 +7,10 @@ use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Digest, Epoch, Millis, ValidatorIndex, View};
 
 use crate::batch::Batch;
+use crate::batch_rates::BatchRates;
 use crate::origin_queues::OriginQueues;
 use crate::ports::PublicKey;
-use crate::quotas::{Charge, Quotas, UNORDERED_BATCHES_PER_ORIGIN_MAX};
+use crate::quotas::{Charge, Quotas};
 use crate::selection;
 
 /// The maximum bytes that one block may order. It limits what every validator must fetch and execute for a vote.
@@ -51,6 +52,7 @@ pub(crate) struct BatchStore {
     /// Increases whenever a body is added, removed, ordered or found invalid.
     version: u64,
     quotas: Quotas,
+    rates: BatchRates,
     /// The unordered batches that were accepted beyond their origin's quota, because a proposed block lists them.
     surplus: BTreeSet<Digest>,
     checking: BTreeMap<Digest, Charge>,
@@ -65,10 +67,11 @@ impl BatchStore {
         self.version
     }
 
-    /// Returns true if this batch is new, and either fits its origin's quota or is needed for one of the `blocks`. A
+    /// Returns true if this batch is new, and either fits its origin's limits or is needed for one of the `blocks`. A
     /// block needs no further body once its bodies exceed [`BLOCK_BYTES_MAX`], because it is invalid then.
     pub(crate) fn wants<'a>(
         &self,
+        now: Millis,
         digest: Digest,
         batch: &Batch,
         author: PublicKey,
@@ -77,15 +80,8 @@ impl BatchStore {
         let is_known =
             self.held.contains_key(&digest) || self.checking.contains_key(&digest) || self.invalid.contains(&digest);
         let needs = |block: &Block| block.batches.contains(&digest) && self.bytes_of(block) <= BLOCK_BYTES_MAX;
-        !is_known && (self.has_room(batch, author) || (self.fetches.contains_key(&digest) && blocks.any(needs)))
-    }
-
-    /// The author's queue includes its batches of the previous epoch. If they did not count, a flood would have a whole
-    /// quota verified at once at the start of every epoch.
-    fn has_room(&self, batch: &Batch, author: PublicKey) -> bool {
-        self.quotas.allows(Charge::of(batch))
-            && (planted(Bug::BatchesUncapped)
-                || self.queues.digests_of(author).count() < UNORDERED_BATCHES_PER_ORIGIN_MAX)
+        let fits = self.quotas.allows(Charge::of(batch)) && self.rates.allows(now, author);
+        !is_known && (fits || (self.fetches.contains_key(&digest) && blocks.any(needs)))
     }
 
     /// Returns the size of a block's bodies that are held or being verified.
@@ -94,13 +90,15 @@ impl BatchStore {
         block.batches.iter().filter_map(charge).map(|charge| charge.bytes).sum()
     }
 
-    pub(crate) fn start_check(&mut self, digest: Digest, batch: &Batch) {
+    /// Starts the verification of a batch that has a valid signature of its `author`.
+    pub(crate) fn start_check(&mut self, now: Millis, digest: Digest, batch: &Batch, author: PublicKey) {
         let charge = Charge::of(batch);
         if self.checking.insert(digest, charge).is_none() {
             if !self.quotas.allows(charge) {
                 self.surplus.insert(digest);
             }
             self.quotas.charge(charge);
+            self.rates.charge(now, author);
         }
     }
 
@@ -274,6 +272,7 @@ impl BatchStore {
     /// they may not order.
     pub(crate) fn enter(&mut self, epoch: Epoch, authors: impl Fn(&PublicKey) -> bool) -> Vec<(Digest, Batch)> {
         self.version += 1;
+        self.rates.retain(&authors);
         self.queues.retain(authors);
         let is_stale = |digest: &Digest| self.held.get(digest).is_some_and(|batch| !batch.fits(epoch));
         let stale: Vec<Digest> = self.queues.all().filter(is_stale).collect();
@@ -295,26 +294,56 @@ mod tests {
     use bizra_simplex::types::Signature;
     use bytes::Bytes;
 
-    #[test]
-    fn a_new_epoch_gives_a_flooding_origin_no_room_until_its_queue_shrinks() {
-        let batch = |epoch, sequence| {
-            let (origin, payload) = (ValidatorIndex(1), Bytes::from_static(b"x"));
-            let batch = Batch { epoch: Epoch(epoch), origin, sequence, payload, signature: Signature([0; 64]) };
-            (batch.digest(Digest::default()), batch)
-        };
-        let (flooder, mut data) = (PublicKey([1; 32]), BatchStore::default());
-        for (digest, batch) in (0..UNORDERED_BATCHES_PER_ORIGIN_MAX as u64).map(|sequence| batch(3, sequence)) {
-            data.hold(Millis(0), digest, batch, Some(flooder));
-        }
-        let (digest, next) = batch(4, 0);
-        assert!(!data.wants(digest, &next, flooder, [].iter()));
-        assert!(data.wants(digest, &next, PublicKey([2; 32]), [].iter()), "another validator has its index now");
+    const AUTHOR: PublicKey = PublicKey([1; 32]);
 
-        let listing = |digest| [Block { batches: vec![digest], ..Block::genesis(Digest::default(), 0) }];
-        data.fetch(digest, None, Millis(0));
-        assert!(data.wants(digest, &next, flooder, listing(digest).iter()), "a block needs it");
-        data.order(&listing(batch(3, 0).0));
-        assert!(data.wants(digest, &next, flooder, [].iter()));
+    fn tiny_batch(epoch: u64, sequence: u64) -> (Digest, Batch) {
+        let (origin, payload) = (ValidatorIndex(1), Bytes::from_static(b"x"));
+        let batch = Batch { epoch: Epoch(epoch), origin, sequence, payload, signature: Signature([0; 64]) };
+        (batch.digest(Digest::default()), batch)
+    }
+
+    /// Offers batches and returns how many are accepted. Each frees its quota at once, as on a fast chain.
+    fn accepted(data: &mut BatchStore, now: u64, epoch: u64, count: u64) -> usize {
+        let mut accepted = 0;
+        for (digest, batch) in (0..count).map(|sequence| tiny_batch(epoch, sequence)) {
+            if data.wants(Millis(now), digest, &batch, AUTHOR, [].iter()) {
+                data.start_check(Millis(now), digest, &batch, AUTHOR);
+                data.discard(digest);
+                accepted += 1;
+            }
+        }
+        accepted
+    }
+
+    #[test]
+    fn neither_a_freed_quota_nor_a_new_epoch_raises_the_rate_of_a_flood() {
+        let mut data = BatchStore::default();
+        assert_eq!(accepted(&mut data, 0, 3, 4_000), 2_048);
+        assert_eq!(accepted(&mut data, 1_000, 3, 4_000), 200);
+        data.enter(Epoch(4), |_| true);
+        assert_eq!(accepted(&mut data, 2_000, 4, 4_000), 200);
+        let (digest, batch) = tiny_batch(4, 0);
+        assert!(data.wants(Millis(2_000), digest, &batch, PublicKey([2; 32]), [].iter()), "another author");
+    }
+
+    #[test]
+    fn a_listed_batch_is_accepted_beyond_the_rate_and_counts_toward_it() {
+        let (mut data, (digest, batch)) = (BatchStore::default(), tiny_batch(3, 9_999));
+        accepted(&mut data, 0, 3, 4_000);
+        let block = Block { epoch: Epoch(3), batches: vec![digest], ..Block::genesis(Digest::default(), 0) };
+        assert_eq!(data.examine(Millis(0), &block, ValidatorIndex(0)), Bodies::Missing);
+        assert!(data.wants(Millis(0), digest, &batch, AUTHOR, [block].iter()));
+        data.start_check(Millis(0), digest, &batch, AUTHOR);
+        assert_eq!(accepted(&mut data, 1_000, 3, 4_000), 199);
+    }
+
+    #[test]
+    fn the_backlog_of_a_busy_honest_origin_is_accepted_after_a_partition() {
+        let mut data = BatchStore::default();
+        for second in (0..60).chain(80..140) {
+            let count = if second == 80 { 2_000 } else { 100 };
+            assert_eq!(accepted(&mut data, second * 1_000, 3, count) as u64, count, "in second {second}");
+        }
     }
 
     /// D3: a batch expires at the end of the epoch after its own, and a batch of a future epoch is never ordered.

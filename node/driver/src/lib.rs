@@ -46,6 +46,7 @@
 //!   quorum reports that it holds them, until enough of them are finalized. A request for such reports takes one batch
 //!   from each origin in turn, so that no origin waits behind another. Each origin has a quota of batches and bytes
 //!   (`quotas`). A batch beyond it is accepted only for a block that lists it, and is dropped with that block.
+//!   A batch beyond its author's rate (`batch_rates`) is also accepted only for a block that lists it.
 //! * **D5** The handler of [`Output::verify`] checks transaction signatures, once for each batch.
 //! * **D6** (`selection`) A leader divides its block among the origins in equal shares.
 //!
@@ -90,6 +91,7 @@
 
 mod availability;
 pub mod batch;
+mod batch_rates;
 mod block_time;
 mod bodies;
 mod catch_up;
@@ -119,6 +121,7 @@ mod versions;
 pub mod wire;
 
 pub use batch::Batch;
+pub use batch_rates::BATCH_INTERVAL_MILLISECONDS;
 pub use data::BLOCK_BYTES_MAX;
 pub use driver::{Destination, Driver, Fence, Halt, Input, NodeIndex, Output, Settings, Signing, Unverified};
 pub use ports::{Change, Disk, DiskError, Keys, Member, PublicKey, Recovered};

@@ -39,7 +39,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         };
         let digest = self.digest_of(&batch);
         let waiting = self.undecided.values().map(|awaited| &awaited.block).chain(self.execution.queue());
-        if !self.data.wants(digest, &batch, origin, waiting) {
+        if !self.data.wants(self.now, digest, &batch, origin, waiting) {
             return Ok(());
         }
         if !planted(Bug::BatchSignatureUnchecked) && !self.keys.verify(&[(origin, digest.0.to_vec(), batch.signature)])
@@ -51,7 +51,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             self.keep(digest, batch);
         } else if batch.fits(self.core.config().epoch) && !self.is_ordered(digest)? {
             let protocol = self.protocol_of(&batch);
-            self.data.start_check(digest, &batch);
+            self.data.start_check(self.now, digest, &batch, origin);
             self.turn.request_verification(Unverified { digest, batch, protocol });
         }
         Ok(())

@@ -12,7 +12,7 @@ use crate::batch::Batch;
 /// reaches the limit.
 pub const UNORDERED_BYTES_PER_ORIGIN_MAX: usize = 64 << 20;
 
-/// The maximum batches of one origin and epoch. An honest origin creates about 100 per second at most, so it reaches
+/// The maximum batches of one origin and epoch. An honest origin creates fewer than 200 per second, so it reaches
 /// the limit only while the chain is halted. Its peers then fetch the remaining batches later (D3).
 pub const UNORDERED_BATCHES_PER_ORIGIN_MAX: usize = 2_048;
 

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
+use bizra_driver::BATCH_INTERVAL_MILLISECONDS;
 use bizra_ledger::PayloadBuilder;
 use bytes::Bytes;
 use tokio::sync::mpsc;
@@ -46,6 +47,13 @@ const FULL_TRANSACTIONS: usize = 48;
 /// window then applies at a lower transaction count.
 const CHECKS_TIME_SLOW: Duration = Duration::from_micros(600);
 
+/// Minimum average interval between batches, with a margin to the limit that peers enforce (D4). The batching window
+/// does not ensure it, because a client can fill rounds with invalid transactions.
+const BATCH_INTERVAL: Duration = Duration::from_millis(BATCH_INTERVAL_MILLISECONDS + 1);
+
+/// How far batches may run ahead of [`BATCH_INTERVAL`], so that ordinary load never waits.
+const BATCH_BURST: Duration = Duration::from_millis(100);
+
 /// Retry interval for a batch that consensus had no capacity for.
 const STALLED_RETRY: Duration = Duration::from_millis(5);
 
@@ -73,6 +81,8 @@ pub(super) struct Batcher {
     answers: Answers,
     /// Admitted batches that consensus had no capacity for. The window limits their size.
     stalled: VecDeque<PackedBatch>,
+    /// When the next batch would be due if all were [`BATCH_INTERVAL`] apart.
+    batch_due: Instant,
     released_at: Instant,
     signatures: SignatureChecker,
     /// How long the last checks took.
@@ -90,6 +100,7 @@ impl Batcher {
             sequenced_at: 0,
             answers,
             stalled: VecDeque::new(),
+            batch_due: Instant::now(),
             released_at: Instant::now(),
             signatures: SignatureChecker::default(),
             checks_time: Duration::ZERO,
@@ -108,6 +119,7 @@ impl Batcher {
                     Err(RecvTimeoutError::Disconnected) => return,
                 }
             }
+            std::thread::sleep(self.batch_due.saturating_duration_since(Instant::now() + BATCH_BURST));
             for input in inputs.try_iter().take(INPUTS_PER_ROUND_MAX) {
                 self.receive(input);
             }
@@ -316,6 +328,7 @@ impl Batcher {
                 self.shared.metrics.batch_bytes.observe(payload.len() as f64);
                 self.shared.metrics.batch_transactions.observe(f64::from(std::mem::take(packed)));
                 self.stalled.push_back(PackedBatch { payload });
+                self.batch_due = self.batch_due.max(Instant::now()) + BATCH_INTERVAL;
             }
         };
         for Outgoing { trace, bytes, .. } in admitted {

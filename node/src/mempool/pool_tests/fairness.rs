@@ -91,3 +91,18 @@ async fn a_thousand_flooding_accounts_neither_block_nor_delay_another() {
     }
     assert!(ahead <= 4 * WINDOW_MIN, "{ahead} of 32,000 transactions were ordered first");
 }
+
+/// A slow machine lowers the rate, so it cannot fail this test.
+#[tokio::test]
+async fn rounds_filled_with_garbage_do_not_create_batches_faster_than_peers_accept_them() {
+    let (world, transfers) = (world(1_024), run(1, 0..150));
+    let started = std::time::Instant::now();
+    for transfer in transfers {
+        let mut round = vec![Bytes::from_static(b"x"); crate::mempool::intake::ROUND_MAX];
+        round[0] = transfer;
+        assert_eq!(world.pool.submit(round, TraceId::default()).await[0].result, Ok(()));
+    }
+    let batches = world.batches.len() as u64;
+    let allowed = started.elapsed().as_millis() as u64 / bizra_driver::BATCH_INTERVAL_MILLISECONDS;
+    assert!((149..=allowed).contains(&batches), "{batches} batches, of which peers accept {allowed}");
+}
