@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 
 use bizra_node::cli::load;
 use bizra_signature_cost::Pace;
-use bizra_test_support::http;
+use bizra_test_support::{cpu, http};
 use clap::{Args, Parser};
 use serde_json::{Value, json};
 
@@ -157,7 +157,7 @@ impl Devnet {
 
     /// PIDs of the validators' processes, which are the devnet's children.
     fn validators(&self) -> Vec<u32> {
-        bizra_test_support::cpu::children(self.0.id()).unwrap_or_default()
+        cpu::children(self.0.id()).unwrap_or_default()
     }
 
     /// Stops the devnet. `wait` closes its standard input, which makes it exit.
@@ -193,7 +193,6 @@ impl SoakArgs {
         let processes = network.validators();
         let ports: Vec<u16> = self.ports(1).collect();
         let stopping = Arc::new(AtomicBool::new(false));
-        let begun = Instant::now();
         let wanted = Arc::new(AtomicU32::new(rate));
         let load = self.load(&ports, rate, &wanted)?;
         // An idle network produces one block per second, so measure gaps only once the load has started.
@@ -208,8 +207,8 @@ impl SoakArgs {
         let (mut samples, pace) = (Vec::new(), Pace::default());
         println!("{:>7} {:>9} {:>11} {:>26} {:>26}", "minute", "height", "finalized/s", "resident MiB", "disk MiB");
         let mut shown = 0;
-        // Stop when the load ends, because an idle network produces only one block per second.
-        while begun.elapsed() < length && !interrupted.load(Ordering::Relaxed) {
+        // The load started over a second ago. Stop before it ends, so that no idle interval counts as a gap.
+        while started.elapsed() + 3 * SAMPLE < length && !interrupted.load(Ordering::Relaxed) {
             std::thread::sleep(SAMPLE);
             let rate_now = wanted.load(Ordering::Relaxed);
             samples.push(self.sample(started, &processes, &gaps, &ports, &pace, rate_now)?);
@@ -320,7 +319,7 @@ impl SoakArgs {
             disk_bytes: disk_bytes.collect(),
             heights: gaps.iter().map(|gap| gap.height.load(Ordering::Relaxed)).collect(),
             finalised: transactions(ports),
-            processor_seconds: processes.iter().filter_map(|process| processor_seconds(*process)).sum(),
+            processor_seconds: processes.iter().filter_map(|process| cpu::cpu_seconds(*process)).sum(),
             written_bytes: processes.iter().filter_map(|process| written_bytes(*process)).sum(),
             check_microseconds: pace.measure(),
             rate,
@@ -558,15 +557,6 @@ fn resident_bytes(process: u32) -> Option<f64> {
     let text = std::fs::read_to_string(format!("/proc/{process}/status")).ok()?;
     let kibibytes = text.lines().find_map(|line| line.strip_prefix("VmRSS:"))?.trim().trim_end_matches(" kB");
     Some(kibibytes.trim().parse::<f64>().ok()? * 1024.0)
-}
-
-/// Returns the CPU time of a process. Its name, in parentheses, can contain any character; the other fields are
-/// numbers.
-fn processor_seconds(process: u32) -> Option<f64> {
-    let text = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-    let mut ticks = text.rsplit_once(')')?.1.split_whitespace().skip(11);
-    let mut next = || ticks.next()?.parse::<f64>().ok();
-    Some((next()? + next()?) / rustix::param::clock_ticks_per_second() as f64)
 }
 
 /// Returns the bytes that a process has written to disk.
