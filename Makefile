@@ -214,6 +214,11 @@ bench-state: build-dist ## Measure memory, snapshots, restarts and joins with AC
 	@$(DIST)/bizra-faults state --node $(DIST)/bizra-node $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) $(if $(RATE),--rate $(RATE)) \
 		$(if $(FULL),--epoch-blocks 4096 --join-under-load)
 
+.PHONY: bench-accounts
+bench-accounts: build-dist ## Compare the CPU time of a transfer with ACCOUNTS=10000000 and with 10,000, at RATE=6000; JSON in target/bench/
+	@scripts/step.sh build-faults $(BUILD_DIST) --bin bizra-faults
+	@$(DIST)/bizra-faults cost --node $(DIST)/bizra-node $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) $(if $(RATE),--rate $(RATE))
+
 .PHONY: bench-against
 bench-against: build-dist ## Compare this node with the binary OTHER, side by side at RATE=5000 each, with ACCOUNTS=10000 (five minutes)
 	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench

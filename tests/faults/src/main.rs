@@ -3,7 +3,7 @@
 //! `run` puts four validators on loopback under load and injects `kill -9`, power cuts on ext4 and XFS, and flipped
 //! bytes. After each fault and at the end, no acknowledged data may be missing. `flood` runs hostile clients and peers.
 //! `soak` runs a devnet and monitors memory, disk and heights. `full` fills small file systems. `upgrade` replaces a
-//! released version. `state` measures nodes with millions of accounts.
+//! released version. `state` and `cost` measure nodes with millions of accounts.
 //!
 //! The oracles are independent of the code under test. A passive peer takes votes from the wire, receipts come from the
 //! clients that received them, and separate code reads the disks.
@@ -49,7 +49,7 @@ use flood::FloodArgs;
 use full::FullArgs;
 use leftovers::Leftovers;
 use soak::SoakArgs;
-use state::StateArgs;
+use state::{CostArgs, StateArgs};
 use upgrade::UpgradeArgs;
 use volume::FileSystem;
 
@@ -90,6 +90,8 @@ enum Command {
     Soak(SoakArgs),
     /// Measure memory and the times of snapshots, restarts and joins for several numbers of accounts.
     State(StateArgs),
+    /// Compare the CPU time of a transfer in a large ledger and in one of 10,000 accounts.
+    Cost(CostArgs),
     /// Run validators on small file systems until they are full. Needs root.
     Full(FullArgs),
     /// Replace the validators of a released version one by one under load.
@@ -141,6 +143,7 @@ fn main() -> ExitCode {
         Command::Flood(arguments) => arguments.run(&stop_signal()),
         Command::Soak(arguments) => arguments.run(&stop_signal()),
         Command::State(arguments) => arguments.run(&stop_signal()),
+        Command::Cost(arguments) => arguments.run(&stop_signal()).map(|()| true),
         Command::Full(arguments) => arguments.run(&stop_signal()),
         Command::Upgrade(arguments) => arguments.run(stop_signal()),
         Command::Recorder(arguments) => arguments.run().map(|()| true),

@@ -135,6 +135,11 @@ impl Node {
         self.child.as_ref().and_then(|child| crate::soak::written_bytes(child.id())).unwrap_or(0.0)
     }
 
+    /// Returns the CPU time of the process.
+    pub(crate) fn cpu_seconds(&self) -> Option<f64> {
+        bizra_test_support::cpu::cpu_seconds(self.child.as_ref()?.id())
+    }
+
     /// Resets the peak of resident memory.
     pub(crate) fn reset_resident_peak(&self) {
         if let Some(file) = self.about("clear_refs") {

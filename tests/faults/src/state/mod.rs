@@ -4,6 +4,7 @@
 //! transfers to random accounts, which makes them create snapshots and prune their first blocks. Then one is killed and
 //! restarted, and an empty node joins.
 
+mod cost;
 mod report;
 mod seed;
 
@@ -16,12 +17,13 @@ use bizra_test_support::http;
 use clap::Args;
 use serde_json::{Value, json};
 
-use crate::layout::{CHAIN_ID, Layout, NodeFiles, create_folder};
+use crate::layout::{CHAIN_ID, NodeFiles, create_folder};
 use crate::leftovers::Leftovers;
 use crate::node::Node;
-use crate::traffic::{self, Traffic};
+use crate::traffic::Traffic;
 use crate::upgrade::longest_gap;
-use crate::{FaultError, VALIDATORS, absolute, write_json};
+use crate::{FaultError, absolute, write_json};
+pub(crate) use cost::CostArgs;
 use report::Measured;
 
 /// Accounts that send transfers. The genesis has one more, which funds the added accounts.
@@ -96,18 +98,9 @@ impl StateArgs {
         create_folder(&self.work)?;
         let work = absolute(&self.work)?;
         leftovers.folder(&work)?;
-        let data: Vec<PathBuf> = (0..VALIDATORS).map(|index| work.join(format!("v{index}"))).collect();
-        data.iter().try_for_each(|folder| create_folder(folder))?;
-        let funded = traffic::accounts(SENDERS + 1);
-        let added = accounts - funded.len() as u64;
-        let layout = Layout::with_epochs(&work, &data, self.base_port, funded, self.epoch_blocks)?;
-        let databases: Vec<PathBuf> = layout.nodes.iter().map(NodeFiles::database).collect();
-        let seeded = seed::write(&layout.genesis_file, &databases[0], added);
-        seeded.map_err(|error| FaultError::Setup(format!("cannot create the accounts: {error}")))?;
-        for database in &databases[1..] {
-            copy_folder(&databases[0], database).map_err(|error| FaultError::Io(work.display().to_string(), error))?;
-        }
-        let state_bytes = sum_files(&databases[0], |path| path.extension().is_some_and(|kind| kind == "sst"));
+        let layout = seed::network(&work, self.base_port, self.epoch_blocks, SENDERS + 1, accounts)?;
+        let (added, first) = (accounts - u64::from(SENDERS + 1), &layout.nodes[0]);
+        let state_bytes = sum_files(&first.database(), |path| path.extension().is_some_and(|kind| kind == "sst"));
 
         let pruning = |configuration: &Configuration| {
             let mut configuration = configuration.clone();
@@ -130,7 +123,7 @@ impl StateArgs {
         })?;
         let receipts = traffic.acknowledged(0);
         let worst = |of: &dyn Fn(&Node) -> f64| validators.iter().map(of).fold(0.0, f64::max);
-        let newest_snapshot = data[0].join("snapshots").join((4 * self.epoch_blocks).to_string());
+        let newest_snapshot = first.configuration.data_dir.join("snapshots").join((4 * self.epoch_blocks).to_string());
         let mut measured = Measured {
             accounts,
             transfers_per_second: receipts.len() as f64 / loaded_seconds,
@@ -218,15 +211,4 @@ fn snapshots(node: &Node) -> Vec<(u64, f64)> {
 fn sum_files(folder: &Path, select: impl Fn(&Path) -> bool) -> f64 {
     let files = std::fs::read_dir(folder).into_iter().flatten().flatten().filter(|file| select(&file.path()));
     files.flat_map(|file| file.metadata()).map(|metadata| metadata.len() as f64).sum()
-}
-
-/// Copies and syncs the files of a directory, so that writing them back does not delay the nodes.
-fn copy_folder(from: &Path, to: &Path) -> std::io::Result<()> {
-    std::fs::create_dir(to)?;
-    for file in std::fs::read_dir(from)? {
-        let name = file?.file_name();
-        std::fs::copy(from.join(&name), to.join(&name))?;
-        std::fs::File::open(to.join(&name))?.sync_all()?;
-    }
-    Ok(())
 }

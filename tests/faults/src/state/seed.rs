@@ -4,7 +4,7 @@
 //! hour. No header commits to the state at height 0, so validators that start from copies of this database agree. A
 //! node that starts empty would compute another state from the blocks, so it must join from a snapshot.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bizra_ledger::{Account, Domain, EntryKey, LATTICE_BYTES, LtHash};
 use bizra_node::configuration::LoadedGenesis;
@@ -13,6 +13,9 @@ use bizra_node::storage::{Database, Family};
 use bizra_proto::ceremony::decode_hex;
 use bizra_transaction::Address;
 use sha2::{Digest as _, Sha256};
+
+use crate::layout::{Layout, NodeFiles, create_folder};
+use crate::{FaultError, VALIDATORS, traffic};
 
 /// The key under which the node stores the lattice hash, followed by the totals.
 const LATTICE_KEY: &[u8] = b"lattice";
@@ -31,8 +34,28 @@ pub(super) fn address(index: u64, count: u64) -> Address {
     Address(address)
 }
 
+/// Creates the files of validators whose ledger has `accounts` accounts, of which `funded` are the load generator's.
+pub(super) fn network(
+    work: &Path,
+    base_port: u16,
+    epoch_blocks: u64,
+    funded: u32,
+    accounts: u64,
+) -> Result<Layout, FaultError> {
+    let data: Vec<PathBuf> = (0..VALIDATORS).map(|index| work.join(format!("v{index}"))).collect();
+    data.iter().try_for_each(|folder| create_folder(folder))?;
+    let layout = Layout::with_epochs(work, &data, base_port, traffic::accounts(funded), epoch_blocks)?;
+    let databases: Vec<PathBuf> = layout.nodes.iter().map(NodeFiles::database).collect();
+    let seeded = write(&layout.genesis_file, &databases[0], accounts - u64::from(funded));
+    seeded.map_err(|error| FaultError::Setup(format!("cannot create the accounts: {error}")))?;
+    for database in &databases[1..] {
+        copy_folder(&databases[0], database).map_err(|error| FaultError::Io(work.display().to_string(), error))?;
+    }
+    Ok(layout)
+}
+
 /// Creates the database with `count` more accounts. Their funds come from the last account of the genesis.
-pub(super) fn write(genesis_file: &Path, folder: &Path, count: u64) -> Result<(), Box<dyn std::error::Error>> {
+fn write(genesis_file: &Path, folder: &Path, count: u64) -> Result<(), Box<dyn std::error::Error>> {
     let LoadedGenesis { genesis, policy, hash, .. } = LoadedGenesis::load(genesis_file)?;
     let database = Database::open(folder)?;
     Ledger::open(database.clone(), &genesis, policy, hash, LedgerMetrics::new(&bizra_monitoring::Registry::new())?)?;
@@ -66,4 +89,15 @@ pub(super) fn write(genesis_file: &Path, folder: &Path, count: u64) -> Result<()
     writes.put(Family::Ledger, LATTICE_KEY, &[&lattice.encode(), totals].concat())?;
     writes.commit_synced()?;
     Ok(database.compact(Family::Accounts)?)
+}
+
+/// Copies and syncs the files of a directory, so that writing them back does not delay the nodes.
+fn copy_folder(from: &Path, to: &Path) -> std::io::Result<()> {
+    std::fs::create_dir(to)?;
+    for file in std::fs::read_dir(from)? {
+        let name = file?.file_name();
+        std::fs::copy(from.join(&name), to.join(&name))?;
+        std::fs::File::open(to.join(&name))?.sync_all()?;
+    }
+    Ok(())
 }
