@@ -16,7 +16,7 @@ use crate::consensus::{self, ConsensusError};
 use crate::identity::{CertificateFiles, Certificates, ConsensusKey, IdentityError, SignerFolder, TlsKey};
 
 /// How often the mounted files are polled.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often waiting is logged.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 

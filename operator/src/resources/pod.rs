@@ -137,6 +137,7 @@ pub fn pod(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> Result<Pod, se
     // The following changes do not affect the revision, because running pods need not be recreated for them.
     add_restarts(&mut spec, inputs.restarts);
     select_linux(&mut spec);
+    probe_startup_every_second(&mut spec);
     let mut all_labels = template.pod.labels.clone();
     for (label, value) in NO_MESH_LABELS {
         all_labels.entry(label.to_owned()).or_insert_with(|| value.to_owned());
@@ -298,6 +299,15 @@ fn pod_spec(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> PodSpec {
 /// Keeps a pod off hosts with another operating system.
 pub(super) fn select_linux(spec: &mut PodSpec) {
     spec.node_selector.get_or_insert_default().entry(LINUX.0.to_owned()).or_insert_with(|| LINUX.1.to_owned());
+}
+
+/// The kubelet checks readiness only after the startup probe has passed, so that probe's period delays every start. The
+/// time allowed for a start stays the same.
+fn probe_startup_every_second(spec: &mut PodSpec) {
+    for probe in spec.containers.iter_mut().filter_map(|container| container.startup_probe.as_mut()) {
+        let period = probe.period_seconds.replace(1);
+        probe.failure_threshold = probe.failure_threshold.zip(period).map(|(failures, period)| failures * period);
+    }
 }
 
 /// Adds the reset container after the key container and before anything opens the database.

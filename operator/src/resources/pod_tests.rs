@@ -65,6 +65,13 @@ fn every_container_is_restricted() {
 }
 
 #[test]
+fn a_start_is_detected_within_a_second_and_may_take_ten_minutes() {
+    let pod = built(NodeTemplate::default());
+    let probe = &pod["spec"]["containers"][0]["startupProbe"];
+    assert_eq!((&probe["periodSeconds"], &probe["failureThreshold"]), (&json!(1), &json!(600)));
+}
+
+#[test]
 fn restarts_are_applied_in_their_order_by_new_pods_alone() {
     let plain = built(NodeTemplate::default());
     let mut spec: PodSpec = serde_json::from_value(plain["spec"].clone()).unwrap();
