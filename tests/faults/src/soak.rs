@@ -41,7 +41,7 @@ const RISE_PERCENT: f64 = 10.0;
 const LATENCY_P95_MAX_MILLISECONDS: f64 = 200.0;
 const LATENCY_P99_MAX_MILLISECONDS: f64 = 500.0;
 
-/// Timeout for a node without a database to get in sync.
+/// Longest time that a node without a database may take to get in sync.
 const JOIN_MAX: Duration = Duration::from_mins(1);
 
 /// Maximum disk growth of a validator after warm-up.
@@ -235,7 +235,7 @@ impl SoakArgs {
         let mut verdicts = verdicts(&samples, &pauses, self.keep_blocks.is_some());
         verdicts.extend(load_verdicts(&load));
         verdicts.push(Verdict {
-            good: Some(joined.is_some()),
+            good: Some(joined.is_some_and(|time| time <= JOIN_MAX)),
             text: format!(
                 "join: a node without a database was in sync after {} (at most {} s)",
                 joined.map_or("the timeout".to_owned(), |time| format!("{:.1} s", time.as_secs_f64())),
@@ -288,7 +288,7 @@ impl SoakArgs {
         let started = Instant::now();
         let _network = Devnet::start(self)?;
         let heights = || ports.iter().map(|port| chain(port + 1, "finalizedHeight")).collect::<Option<Vec<u64>>>();
-        while started.elapsed() < JOIN_MAX {
+        while started.elapsed() < START_TIMEOUT {
             // An idle network produces one block per second.
             if heights().is_some_and(|heights| heights.last().is_some_and(|last| last + 2 >= heights[0])) {
                 return Ok(Some(started.elapsed()));
