@@ -96,7 +96,7 @@ async fn a_thousand_flooding_accounts_neither_block_nor_delay_another() {
 #[tokio::test]
 async fn rounds_filled_with_garbage_do_not_create_batches_faster_than_peers_accept_them() {
     let (world, transfers) = (world(1_024), run(1, 0..150));
-    let started = std::time::Instant::now();
+    let started = Instant::now();
     for transfer in transfers {
         let mut round = vec![Bytes::from_static(b"x"); crate::mempool::intake::ROUND_MAX];
         round[0] = transfer;
