@@ -56,7 +56,8 @@ impl Process {
 
     /// Sends SIGSTOP. The process stays paused until it is resumed or this value is dropped.
     pub fn pause(&mut self) -> Result<(), ScenarioError> {
-        self.signal(Signal::STOP)?;
+        bizra_test_support::suspend(self.pid.as_raw_nonzero().get().cast_unsigned())
+            .map_err(|error| ScenarioError::Unexpected(format!("cannot pause process {:?}: {error}", self.pid)))?;
         self.paused = true;
         Ok(())
     }

@@ -10,7 +10,7 @@ use std::process::Command;
 use bizra_operator::api::Network;
 use bizra_operator::resources::gateway::{Parts, parts};
 use bizra_operator::resources::platform::Platform;
-use bizra_test_support::{Metrics, Process, free_port, http, hundred_ports, named, wait};
+use bizra_test_support::{Metrics, Process, free_port, http, hundred_ports, named, suspend, wait};
 use k8s_openapi::api::apps::v1::Deployment;
 use serde_json::{Value, json};
 
@@ -142,6 +142,11 @@ impl Stack {
         String::from_utf8(found.stdout).unwrap().trim().parse().unwrap()
     }
 
+    /// Suspends a full node until it receives SIGCONT.
+    pub fn suspend_node(&self, index: u16) {
+        suspend(self.pid(&format!("f{index}"))).unwrap();
+    }
+
     /// Sends a full node a signal.
     pub fn signal_node(&self, index: u16, signal: &str) {
         let pid = self.pid(&format!("f{index}")).to_string();
@@ -150,7 +155,7 @@ impl Stack {
 
     /// Kills a full node. The devnet's supervisor is suspended first, because it would stop the other nodes.
     pub fn kill_full_node(&self, index: u16) {
-        assert!(Command::new("kill").args(["-STOP", &self.devnet.pid().to_string()]).status().unwrap().success());
+        suspend(self.devnet.pid()).unwrap();
         self.signal_node(index, "-KILL");
     }
 

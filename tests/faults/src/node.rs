@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use bizra_proto::exit::Termination;
-use bizra_test_support::{Metrics, http};
+use bizra_test_support::{Metrics, http, thread_states};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::FaultError;
@@ -80,7 +80,7 @@ impl Node {
         self.signal(Signal::STOP);
         let Some(child) = &self.child else { return };
         let deadline = Instant::now() + FREEZE;
-        while Instant::now() < deadline && runs(child.id()) {
+        while Instant::now() < deadline && thread_states(child.id()).any(|state| state == 'R') {
             std::thread::yield_now();
         }
     }
@@ -165,13 +165,4 @@ impl Drop for Node {
     fn drop(&mut self) {
         self.kill();
     }
-}
-
-/// Whether any thread of the process is running or runnable.
-fn runs(process: u32) -> bool {
-    let Ok(threads) = std::fs::read_dir(format!("/proc/{process}/task")) else { return false };
-    threads.flatten().any(|thread| {
-        let text = std::fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
-        text.rsplit_once(')').is_some_and(|(_, rest)| rest.trim_start().starts_with('R'))
-    })
 }

@@ -23,5 +23,5 @@ pub mod scenario;
 
 pub use metrics::Metrics;
 pub use ports::{free_port, hundred_ports};
-pub use process::{KillOnDrop, Process, named};
+pub use process::{KillOnDrop, Process, named, suspend, thread_states};
 pub use progress::{HANG_TIMEOUT, Progress, wait, wait_for_count};

@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, kill_process};
+
 use crate::cpu::children;
 use crate::wait;
 
@@ -16,6 +18,22 @@ const LINES: usize = 20;
 pub fn named(variable: &str) -> PathBuf {
     let value = std::env::var_os(variable).filter(|value| !value.is_empty());
     value.unwrap_or_else(|| panic!("{variable} is not set; run this through make, which sets it")).into()
+}
+
+/// Sends SIGSTOP and waits until every thread has stopped. The signal takes effect only when the thread that receives it
+/// is scheduled, so on a busy machine the other threads can still answer a request.
+pub fn suspend(process: u32) -> std::io::Result<()> {
+    kill_process(Pid::from_raw(process.cast_signed()).ok_or(std::io::ErrorKind::InvalidInput)?, Signal::STOP)?;
+    wait("every thread to stop", || thread_states(process).all(|state| matches!(state, 'T' | 'Z')).then_some(()));
+    Ok(())
+}
+
+/// Returns the state of each thread as in `ps`, such as `R` for runnable and `T` for stopped.
+pub fn thread_states(process: u32) -> impl Iterator<Item = char> {
+    std::fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten().filter_map(|thread| {
+        let stat = std::fs::read_to_string(thread.path().join("stat")).ok()?;
+        stat.rsplit_once(") ")?.1.chars().next()
+    })
 }
 
 /// A direct child process that is killed when this value is dropped. Use it when the test needs the exit status or the
@@ -118,6 +136,15 @@ mod tests {
         assert!(!process.has_ended());
         process.end(Duration::from_millis(100));
         assert!(!folder.exists() && !has_said("done"));
+    }
+
+    #[test]
+    fn a_process_has_stopped_when_suspend_returns() {
+        for _ in 0..50 {
+            let child = KillOnDrop(Command::new("sleep").arg("600").spawn().unwrap());
+            suspend(child.0.id()).unwrap();
+            assert_eq!(thread_states(child.0.id()).collect::<String>(), "T");
+        }
     }
 
     #[test]

@@ -388,7 +388,7 @@ async fn an_unresponsive_node_is_ejected_after_five_failures_and_later_restored(
         }
     };
 
-    edge.stack.signal_node(0, "-STOP");
+    edge.stack.suspend_node(0);
     let before = timeouts();
     for failures in 0..5 {
         assert!(!is_ejected(), "the node was ejected after {failures} failures");

@@ -109,7 +109,7 @@ async fn cognito_tokens_pass_and_are_counted_in_a_redis_with_tls_and_a_password(
 async fn a_payment_to_a_hung_node_times_out() {
     let edge = Edge::with_nodes(1, 1, 100_000);
     let mut client = Client::new(edge.stack.gateways[0], Some(&edge.key.sign(&claims(ISSUER, "payer"))));
-    edge.stack.signal_node(0, "-STOP");
+    edge.stack.suspend_node(0);
     let response = client.ask(Method::POST, "/v1/transactions", &[], "{}");
     let response = tokio::time::timeout(bizra_test_support::HANG_TIMEOUT, response).await;
     edge.stack.signal_node(0, "-CONT");
