@@ -215,7 +215,7 @@ bench-state: build-dist ## Measure memory, snapshots, restarts and joins with AC
 		$(if $(FULL),--epoch-blocks 4096 --join-under-load)
 
 .PHONY: bench-accounts
-bench-accounts: build-dist ## Compare the CPU time of a transfer with ACCOUNTS=10000000 and with 10,000, at RATE=6000; JSON in target/bench/
+bench-accounts: build-dist ## Compare the CPU time of a transfer with ACCOUNTS=10000000 and with 10,000, at RATE=3000; JSON in target/bench/
 	@scripts/step.sh build-faults $(BUILD_DIST) --bin bizra-faults
 	@$(DIST)/bizra-faults cost --node $(DIST)/bizra-node $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) $(if $(RATE),--rate $(RATE))
 

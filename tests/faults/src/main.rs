@@ -19,6 +19,7 @@ mod full;
 mod kills;
 mod layout;
 mod leftovers;
+mod load;
 mod node;
 mod old_client;
 mod oracle;

@@ -20,13 +20,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use bizra_node::cli::load;
 use bizra_signature_cost::Pace;
 use bizra_test_support::{cpu, http};
-use clap::{Args, Parser};
+use clap::Args;
 use serde_json::{Value, json};
 
-use crate::{FaultError, VALIDATORS, write_json};
+use crate::{FaultError, VALIDATORS, load, write_json};
 
 /// Short enough that pruning, which keeps at least three epochs, starts early.
 const PRUNED_EPOCH_BLOCKS: &str = "256";
@@ -111,13 +110,6 @@ struct Sample {
     check_microseconds: f64,
     /// The load generator's target rate, in transfers per second.
     rate: u32,
-}
-
-/// The parsed command line of `bizra-node load`.
-#[derive(Parser)]
-pub(crate) struct Load {
-    #[command(flatten)]
-    pub(crate) run: load::RunArgs,
 }
 
 /// The load generator's thread, which returns its summary.
@@ -262,12 +254,9 @@ impl SoakArgs {
     /// Starts the load generator, which follows the rate in `wanted`.
     fn load(&self, ports: &[u16], rate: u32, wanted: &Arc<AtomicU32>) -> Result<Loading, FaultError> {
         let setup = |error: &dyn std::fmt::Display| FaultError::Setup(error.to_string());
-        let targets: Vec<String> = ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
-        let (rate, accounts) = (rate.to_string(), self.accounts.to_string());
-        let (targets, seconds) = (targets.join(","), self.length().as_secs().max(1).to_string());
-        let line = ["load", "--target", &targets, "--rate", &rate, "--accounts", &accounts, "--duration", &seconds];
-        let load =
-            Load::try_parse_from(line.into_iter().chain(["--pattern=random"])).map_err(|error| setup(&error))?.run;
+        let (accounts, seconds) = (self.accounts, self.length().as_secs().max(1));
+        let options = format!("--pattern=random --rate={rate} --accounts={accounts} --duration={seconds}");
+        let load = load::parse(ports.iter().copied(), &options)?;
         let runtime = tokio::runtime::Runtime::new().map_err(|error| setup(&error))?;
         let wanted = Arc::clone(wanted);
         Ok(std::thread::spawn(move || {

@@ -6,19 +6,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use bizra_node::cli::load::{self, Summary};
+use bizra_node::cli::load::{Summary, genesis_accounts};
 use bizra_node::configuration::Configuration;
 use bizra_node::storage::Space;
 use bizra_test_support::http;
-use clap::Parser as _;
 
 use super::FullArgs;
 use crate::layout::{Layout, NodeFiles};
 use crate::leftovers::Leftovers;
 use crate::node::Node;
-use crate::soak::Load;
 use crate::volume::GrowingVolume;
-use crate::{FaultError, VALIDATORS};
+use crate::{FaultError, VALIDATORS, load};
 
 const ACCOUNTS: u32 = 2_000;
 
@@ -26,7 +24,7 @@ const ACCOUNTS: u32 = 2_000;
 const EPOCH_BLOCKS: u64 = 128;
 
 /// Duration of one run of the load generator, in seconds.
-const ROUND_SECONDS: &str = "10";
+const ROUND_SECONDS: u32 = 10;
 
 /// Timeout for anything that must happen.
 const TIMEOUT: Duration = Duration::from_mins(3);
@@ -65,7 +63,7 @@ impl<'a> SmallNetwork<'a> {
         let data: Vec<PathBuf> = (0..VALIDATORS).map(|index| root.join(format!("v{index}"))).collect();
         let make = |path: &PathBuf| GrowingVolume::make(path, arguments.filesystem, arguments.bytes(), &mut leftovers);
         let volumes = data.iter().map(make).collect::<Result<_, _>>()?;
-        let accounts = load::genesis_accounts("bizra", ACCOUNTS, 1 << 40);
+        let accounts = genesis_accounts("bizra", ACCOUNTS, 1 << 40);
         let layout = Layout::with_epochs(&root, &data, arguments.base_port, accounts, EPOCH_BLOCKS)?;
         let nodes = layout.nodes.iter().map(|files| Node::new(arguments.node.clone(), files.clone())).collect();
         Ok(Self { arguments, interrupted, root, layout, nodes, volumes, seen: Arc::default(), leftovers })
@@ -157,12 +155,9 @@ impl<'a> SmallNetwork<'a> {
     /// Sends one round of transfers to all validators. Fails if a node has exited.
     pub(super) fn load(&mut self) -> Result<Summary, FaultError> {
         let setup = |error: &dyn std::fmt::Display| FaultError::Setup(error.to_string());
-        let targets = self.layout.nodes.iter().map(|files| format!("http://{}", files.configuration.listen.grpc));
-        let targets = targets.collect::<Vec<_>>().join(",");
-        let (rate, accounts) = (self.arguments.rate.to_string(), ACCOUNTS.to_string());
-        let line =
-            ["load", "--target", &targets, "--rate", &rate, "--accounts", &accounts, "--duration", ROUND_SECONDS];
-        let mut load = Load::try_parse_from(line).map_err(|error| setup(&error))?.run;
+        let ports = self.layout.nodes.iter().map(|files| files.configuration.listen.grpc.port());
+        let options = format!("--rate={} --accounts={ACCOUNTS} --duration={ROUND_SECONDS}", self.arguments.rate);
+        let mut load = load::parse(ports, &options)?;
         // The largest transfers fill a volume fastest.
         load.memo_bytes = bizra_transaction::MEMO_MAX_BYTES as u16;
         let summary = tokio::runtime::Runtime::new().map_err(|error| setup(&error))?.block_on(load.measure());

@@ -8,15 +8,14 @@ use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 
 use bizra_proto::parameters::Parameters;
-use clap::{Args, Parser as _};
+use clap::Args;
 use serde_json::json;
 
 use super::{chain, is_ready, seed, wait};
 use crate::layout::create_folder;
 use crate::leftovers::Leftovers;
 use crate::node::Node;
-use crate::soak::Load;
-use crate::{FaultError, VALIDATORS, absolute, write_json};
+use crate::{FaultError, VALIDATORS, absolute, load, write_json};
 
 const BASELINE_ACCOUNTS: u64 = 10_000;
 const PARTIES_MAX: u64 = 1_000_000;
@@ -31,7 +30,7 @@ pub(crate) struct CostArgs {
     #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u64).range(BASELINE_ACCOUNTS..))]
     accounts: u64,
     /// Transfers per second. Keep it below saturation, where larger batches make transfers cheaper.
-    #[arg(long, default_value_t = 6_000, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, default_value_t = 3_000, value_parser = clap::value_parser!(u32).range(1..))]
     rate: u32,
     /// Number of pairs of runs.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
@@ -79,13 +78,10 @@ impl CostArgs {
         nodes.iter_mut().try_for_each(|node| node.start(&mut leftovers))?;
         wait("starting", &mut nodes, interrupted, is_ready)?;
 
-        let line = format!(
-            "load --pattern=random --sign-ahead=600 --count={TRANSFERS} --accounts={parties} --rate={}",
-            self.rate
-        );
-        let targets = layout.nodes.iter().map(|files| format!("--target=http://{}", files.configuration.listen.grpc));
-        let load = Load::try_parse_from(line.split(' ').map(str::to_owned).chain(targets));
-        let load = load.map_err(|error| failed(&error))?.run;
+        let options =
+            format!("--pattern=random --sign-ahead=600 --count={TRANSFERS} --accounts={parties} --rate={}", self.rate);
+        let ports = layout.nodes.iter().map(|files| files.configuration.listen.grpc.port());
+        let load = load::parse(ports, &options)?;
         let runtime = tokio::runtime::Runtime::new().map_err(|error| failed(&error))?;
         let load = std::thread::spawn(move || runtime.block_on(load.measure()).map_err(|error| error.to_string()));
         // The generator first reads all its accounts, which must not be measured.
