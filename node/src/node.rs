@@ -149,6 +149,7 @@ impl Node {
         let database = Database::open(&folders.database()).map_err(rebuild)?;
         let blocks = BlockStore::open(database.clone(), genesis_block).map_err(rebuild)?;
         restarts.check_blocks(&blocks)?;
+        database.preload_accounts().map_err(rebuild)?;
         let ledger = Ledger::open(database.clone(), &genesis.genesis, genesis.policy, genesis.hash, ledger_metrics)
             .map_err(|error| rebuild_hint(error.into(), &data_dir))?
             .with_restarts(restarts.ledger());

@@ -1,13 +1,13 @@
-//! The latest values of the accounts and holdings that were written since the database was opened (ADR 0068).
+//! The latest values of accounts and holdings (ADR 0068).
 //!
-//! Every write of an account passes through the cache, and only writes fill it. A cached value is therefore never
-//! stale, and queries cannot evict the accounts that execution needs.
+//! Every write of an account passes through the cache, and after startup only writes fill it. A cached value is
+//! therefore never stale, and queries cannot evict the accounts that execution needs.
 
 use ahash::RandomState;
 use bizra_ledger::{Account, Domain};
 use hashbrown::HashTable;
 
-use super::Family;
+use super::{Database, Family, StorageError, failed};
 
 /// The address of an account or the ID of a holding, with the family that tells them apart.
 pub(super) type CacheKey<'a> = (Family, &'a [u8; 32]);
@@ -27,6 +27,13 @@ const SHARDS: usize = 1_024;
 
 /// What a hash table with 2,048 buckets holds. All shards together hold 1.8 million entries in 100 MiB.
 const SHARD_ACCOUNTS_MAX: usize = 1_792;
+
+/// The most entries that are preloaded. Shards fill unevenly, and with more entries some would overflow.
+const PRELOADED_MAX: usize = 1_600_000;
+
+/// A family with more records is not preloaded, because few reads would hit. Until a compaction, an entry that changed
+/// has several records.
+const PRELOADED_RECORDS_MAX: u64 = 4_000_000;
 
 #[derive(Clone)]
 #[repr(C)]
@@ -94,12 +101,33 @@ impl AccountCache {
     }
 }
 
+impl Database {
+    /// Fills the cache with one scan, which costs much less than the lookups of a node that catches up. It blocks
+    /// readers and writers, so call it at startup.
+    pub fn preload_accounts(&self) -> Result<(), StorageError> {
+        let mut deferred = self.deferred_mut();
+        let (view, mut remaining) = (self.view(), PRELOADED_MAX);
+        for family in Family::CACHED {
+            let records = self.db.property_int_value_cf(self.family(family)?, rocksdb::properties::ESTIMATE_NUM_KEYS);
+            if records.map_err(failed)? > Some(PRELOADED_RECORDS_MAX) {
+                continue;
+            }
+            for entry in view.scan(family, &[])?.take(remaining) {
+                let (key, value) = entry?;
+                deferred.cache_stored(family, &key, &value);
+                remaining -= 1;
+            }
+        }
+        Ok(())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use bizra_ledger::EntryKey;
 
-    use super::super::Database;
+    use super::super::deferred::Found;
     use super::*;
 
     #[test]
@@ -123,6 +151,32 @@ mod tests {
     fn every_kind_of_write_replaces_a_cached_account_unless_it_is_not_committed() {
         check_writes(Family::Accounts, &[7; 32]);
         check_writes(Family::State, &EntryKey::new(Domain::Holding, [7; 32]).0);
+    }
+
+    #[test]
+    fn preloading_caches_stored_entries_and_hides_no_deferred_update() {
+        for (family, prefix) in [(Family::Accounts, &[][..]), (Family::State, &[Domain::Holding as u8])] {
+            let [kept, changed, deleted] = [1, 2, 3].map(|id| [prefix, &[id; 32]].concat());
+            let folder = tempfile::tempdir().unwrap();
+            let database = Database::open(folder.path()).unwrap();
+            let mut writes = database.writes();
+            for key in [&kept, &changed, &deleted] {
+                writes.put(family, key, &[1; 16]).unwrap();
+            }
+            writes.commit_synced().unwrap();
+            drop(database);
+
+            let database = Database::open(folder.path()).unwrap();
+            let mut writes = database.writes_deferring_effects();
+            writes.put(family, &changed, &[2; 16]).unwrap();
+            writes.delete(family, &deleted).unwrap();
+            writes.commit_unsynced().unwrap();
+            assert!(matches!(database.deferred().get(family, &kept), Found::NotDeferred));
+            database.preload_accounts().unwrap();
+            assert!(matches!(database.deferred().get(family, &kept), Found::Here(_)));
+            let values = [kept, changed, deleted].map(|key| database.get(family, &key).unwrap());
+            assert_eq!(values, [Some(vec![1; 16]), Some(vec![2; 16]), None]);
+        }
     }
 
     fn check_writes(family: Family, key: &[u8]) {

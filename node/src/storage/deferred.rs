@@ -85,6 +85,15 @@ impl Deferred {
         }
     }
 
+    /// Caches a value from the database, unless a deferred update replaces it.
+    pub(super) fn cache_stored(&mut self, family: Family, key: &[u8], value: &[u8]) {
+        if !self.families[family as usize].contains_key(key)
+            && let Some(key) = cache_key(family, key)
+        {
+            self.accounts.update(key, Some(value));
+        }
+    }
+
     /// Removes and returns the receipts.
     pub(super) fn take_receipts(&mut self) -> Vec<(Id, Receipt)> {
         drain(&mut self.receipts).collect()
