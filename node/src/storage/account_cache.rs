@@ -14,12 +14,16 @@ pub(super) type CacheKey<'a> = (Family, &'a [u8; 32]);
 
 /// Returns the key in the cache, if the cache holds entries of this kind.
 pub(super) fn cache_key(family: Family, key: &[u8]) -> Option<CacheKey<'_>> {
-    let id = match family {
-        Family::Accounts => key,
-        Family::State => key.strip_prefix(&[Domain::Holding as u8])?,
-        _ => return None,
-    };
-    Some((family, id.try_into().ok()?))
+    Some((family, key.strip_prefix(cached_prefix(family)?)?.try_into().ok()?))
+}
+
+/// The prefix of a family's cached keys, if it has any.
+fn cached_prefix(family: Family) -> Option<&'static [u8]> {
+    match family {
+        Family::Accounts => Some(&[]),
+        Family::State => Some(&[Domain::Holding as u8]),
+        _ => None,
+    }
 }
 
 /// Votes would wait while a single table of this size grows.
@@ -105,15 +109,22 @@ impl Database {
     /// Fills the cache with one scan, which costs much less than the lookups of a node that catches up. It blocks
     /// readers and writers, so call it at startup.
     pub fn preload_accounts(&self) -> Result<(), StorageError> {
-        let mut deferred = self.deferred_mut();
-        let (view, mut remaining) = (self.view(), PRELOADED_MAX);
+        self.preload(PRELOADED_MAX, PRELOADED_RECORDS_MAX)
+    }
+
+    fn preload(&self, mut remaining: usize, records_max: u64) -> Result<(), StorageError> {
+        let (mut deferred, view) = (self.deferred_mut(), self.view());
         for family in Family::CACHED {
             let records = self.db.property_int_value_cf(self.family(family)?, rocksdb::properties::ESTIMATE_NUM_KEYS);
-            if records.map_err(failed)? > Some(PRELOADED_RECORDS_MAX) {
+            if records.map_err(failed)? > Some(records_max) {
                 continue;
             }
-            for entry in view.scan(family, &[])?.take(remaining) {
+            let prefix = cached_prefix(family).unwrap_or_default();
+            for entry in view.scan(family, prefix)?.take(remaining) {
                 let (key, value) = entry?;
+                if !key.starts_with(prefix) {
+                    break;
+                }
                 deferred.cache_stored(family, &key, &value);
                 remaining -= 1;
             }
@@ -176,6 +187,27 @@ mod tests {
             assert!(matches!(database.deferred().get(family, &kept), Found::Here(_)));
             let values = [kept, changed, deleted].map(|key| database.get(family, &key).unwrap());
             assert_eq!(values, [Some(vec![1; 16]), Some(vec![2; 16]), None]);
+        }
+    }
+
+    #[test]
+    fn preloading_stops_at_its_limits_and_counts_only_what_it_caches() {
+        let key = |domain: u8, id: u8| [&[domain][..], &[id; 32]].concat();
+        let holdings = [1, 2, 3].map(|id| key(Domain::Holding as u8, id));
+        let folder = tempfile::tempdir().unwrap();
+        let database = Database::open(folder.path()).unwrap();
+        let mut writes = database.writes();
+        for key in holdings.iter().chain([&key(Domain::Holding as u8 - 1, 1)]) {
+            writes.put(Family::State, key, &[1; 16]).unwrap();
+        }
+        writes.commit_synced().unwrap();
+        drop(database);
+
+        for (entries_max, records_max, expected) in [(3, 4, 3), (2, 4, 2), (3, 3, 0)] {
+            let database = Database::open(folder.path()).unwrap();
+            database.preload(entries_max, records_max).unwrap();
+            let is_cached = |key: &&Vec<u8>| matches!(database.deferred().get(Family::State, key), Found::Here(_));
+            assert_eq!(holdings.iter().filter(is_cached).count(), expected);
         }
     }
 
