@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use bizra_test_support::cpu::{cpu_seconds, name_and_cpu_seconds};
+use bizra_test_support::cpu::{cpu_seconds, name_and_cpu_seconds, thread_files};
 
 use crate::BenchError;
 
@@ -114,10 +114,7 @@ pub(crate) fn children(process: u32) -> Result<Vec<u32>, BenchError> {
 
 /// Adds each thread's CPU time to the total for its name. Numeric suffixes of names are ignored.
 fn add_threads(process: u32, threads: &mut BTreeMap<String, f64>) {
-    let Ok(directory) = std::fs::read_dir(format!("/proc/{process}/task")) else { return };
-    for thread in directory.flatten() {
-        // The thread may have exited.
-        let Ok(text) = std::fs::read_to_string(thread.path().join("stat")) else { continue };
+    for text in thread_files(process, "stat").into_iter().flatten() {
         if let Some((name, seconds)) = name_and_cpu_seconds(&text) {
             let name = name.trim_end_matches(|c: char| c.is_ascii_digit() || matches!(c, '-' | '_' | ':' | '#'));
             *threads.entry(name.to_owned()).or_default() += seconds;

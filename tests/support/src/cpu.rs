@@ -9,10 +9,14 @@ pub fn cpu_seconds(process: u32) -> Option<f64> {
 
 /// Returns the children of a process. The children of each thread are in the order in which they were started.
 pub fn children(process: u32) -> std::io::Result<Vec<u32>> {
-    // A child belongs to the thread that started it, which may have exited since it was listed.
-    let threads = std::fs::read_dir(format!("/proc/{process}/task"))?.flatten();
-    let lists: String = threads.flat_map(|thread| std::fs::read_to_string(thread.path().join("children"))).collect();
+    let lists: String = thread_files(process, "children")?.collect();
     Ok(lists.split_whitespace().flat_map(str::parse).collect())
+}
+
+/// Reads a file such as `stat` for each thread of a process. It skips threads that exit in the meantime.
+pub fn thread_files(process: u32, name: &'static str) -> std::io::Result<impl Iterator<Item = String>> {
+    let threads = std::fs::read_dir(format!("/proc/{process}/task"))?.flatten();
+    Ok(threads.flat_map(move |thread| std::fs::read_to_string(thread.path().join(name))))
 }
 
 /// Parses the process name and CPU time in seconds from the text of `/proc/PID/stat`.

@@ -30,10 +30,8 @@ pub fn suspend(process: u32) -> std::io::Result<()> {
 
 /// Returns the state of each thread as in `ps`, such as `R` for runnable and `T` for stopped.
 pub fn thread_states(process: u32) -> impl Iterator<Item = char> {
-    std::fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten().filter_map(|thread| {
-        let stat = std::fs::read_to_string(thread.path().join("stat")).ok()?;
-        stat.rsplit_once(") ")?.1.chars().next()
-    })
+    let stats = crate::cpu::thread_files(process, "stat").into_iter().flatten();
+    stats.filter_map(|stat| stat.rsplit_once(") ")?.1.chars().next())
 }
 
 /// A direct child process that is killed when this value is dropped. Use it when the test needs the exit status or the
