@@ -27,7 +27,7 @@ use crate::history::{HistoryService, HistorySetup};
 use crate::identity::SignerFolder;
 use crate::mempool::{Outlets, Role, TransactionMetrics, TransactionPool, VoteDomains};
 use crate::monitoring::status::readiness;
-use crate::monitoring::{MonitoringEndpoint, StatusHandle, Traces};
+use crate::monitoring::{MonitoringEndpoint, MonitoringListener, StatusHandle, Traces};
 use crate::p2p::listener::bind;
 use crate::p2p::{Network, NetworkConfig, TlsMaterial};
 use crate::peering::{self, Peering, PeeringSetup, PeeringTasks, ShutdownService};
@@ -57,11 +57,13 @@ pub struct NodeOptions {
     pub versions: Versions,
     /// Where it writes a backup.
     pub backup: Option<BackupSettings>,
+    /// The socket of `listen.monitoring`, if it is already bound.
+    pub monitoring: Option<MonitoringListener>,
 }
 
 impl From<Versions> for NodeOptions {
     fn from(versions: Versions) -> Self {
-        Self { versions, backup: None }
+        Self { versions, backup: None, monitoring: None }
     }
 }
 
@@ -96,7 +98,7 @@ impl Node {
     pub async fn start_with(
         configuration: Configuration,
         configuration_file: &Path,
-        NodeOptions { versions, backup }: NodeOptions,
+        NodeOptions { versions, backup, monitoring }: NodeOptions,
     ) -> Result<Self, Termination> {
         let history = configuration.history.as_deref().and_then(history_client);
         let (mut genesis, genesis_file) = LoadedGenesis::load_with_bytes(&configuration.genesis_file)?;
@@ -129,9 +131,8 @@ impl Node {
         let connections = ConnectionMetrics::new(&registry).map_err(|error| metrics_error(&error))?;
         let pruning_failures = retention::register_metrics(&registry).map_err(|error| metrics_error(&error))?;
         // Start this first, so that probes are answered while the database opens.
-        let monitoring =
-            MonitoringEndpoint::start(configuration.listen.monitoring, registry.clone(), status.clone(), &connections)
-                .await?;
+        let listener = monitoring.map_or_else(|| MonitoringListener::bind(configuration.listen.monitoring), Ok)?;
+        let monitoring = MonitoringEndpoint::start(listener, registry.clone(), status.clone(), &connections)?;
         let load_tls = |tls| TlsMaterial::load(certificate_files(tls), signer.tls_key()?, &configuration.node_name);
         let tls = configuration.tls.as_ref().map(load_tls).transpose()?;
 

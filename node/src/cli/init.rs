@@ -1,24 +1,19 @@
 //! The two init containers of a node's Pod. `init-key` creates or loads the node's keys and reports them.
 //! `init-genesis` waits for the network's genesis and the node's certificates.
 
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::path::PathBuf;
 
 use bizra_proto::ceremony::{is_chain_id, is_node_name};
 use bizra_proto::exit::{ExitReason, Termination};
 use clap::Args;
 
+use super::mounts;
 use super::output::{self, JsonArgs};
 use super::signals::StopSignals;
 use super::termination::{self, CliError};
 use crate::configuration::LoadedGenesis;
 use crate::consensus::{self, ConsensusError};
-use crate::identity::{CertificateFiles, Certificates, ConsensusKey, IdentityError, SignerFolder, TlsKey};
-
-/// How often the mounted files are polled.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How often waiting is logged.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
+use crate::identity::{CertificateFiles, ConsensusKey, IdentityError, SignerFolder};
 
 /// Create or load the node's keys and report them as JSON, on standard output and as the termination message. If
 /// `BIZRA_TERMINATION_LOG` is set, write the report only to that file.
@@ -142,22 +137,19 @@ impl InitGenesis {
         let tls = folder.tls_key().map_err(CliError::stopped)?;
 
         let genesis_file = self.genesis_dir.join("genesis.json");
-        let mut progress = Progress::new();
-        while !is_filled(&genesis_file) {
-            progress.report(&format!("{} does not exist yet", genesis_file.display()));
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+        mounts::wait_for_file(&genesis_file).await;
         let genesis = LoadedGenesis::load(&genesis_file).map_err(CliError::stopped)?;
         folder.pin_genesis(genesis.hash).map_err(CliError::stopped)?;
         tracing::info!(chain_id = genesis.genesis.chain_id, genesis_hash = %genesis.hash, "genesis is pinned");
         self.report_membership(&genesis, &key);
 
-        let mut progress = Progress::new();
-        while let Err(missing) = self.certificates(&tls) {
-            progress.report(&missing.to_string());
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-        tracing::info!("certificates are ready");
+        let file = |name: &str| self.certificates_dir.join(name);
+        let files = CertificateFiles {
+            certificate_file: file(&format!("{}.crt", self.node_name)),
+            ca_file: file("ca.crt"),
+            operator_ca_file: file("operator-ca.crt"),
+        };
+        mounts::wait_for_certificates(&files, &tls, &self.node_name).await;
         Ok(())
     }
 
@@ -178,22 +170,6 @@ impl InitGenesis {
             (None, None) => tracing::info!("this node is a full node: the genesis does not list its key"),
         }
     }
-
-    /// Loads the certificates. The caller retries on any error, because the next version of the `ConfigMap` may fix it.
-    fn certificates(&self, tls: &TlsKey) -> Result<Certificates, IdentityError> {
-        let file = |name: &str| self.certificates_dir.join(name);
-        let files = CertificateFiles {
-            certificate_file: file(&format!("{}.crt", self.node_name)),
-            ca_file: file("ca.crt"),
-            operator_ca_file: file("operator-ca.crt"),
-        };
-        Certificates::load(&files, tls, &self.node_name)
-    }
-}
-
-/// An optional `ConfigMap` mount appears atomically, but a file copied by another tool may still be empty.
-fn is_filled(path: &Path) -> bool {
-    std::fs::metadata(path).is_ok_and(|metadata| metadata.len() > 0)
 }
 
 fn check_node_name(name: &str) -> Result<(), CliError> {
@@ -205,24 +181,4 @@ fn check_node_name(name: &str) -> Result<(), CliError> {
 
 fn invalid(message: String) -> CliError {
     CliError::Stopped(Termination { reason: ExitReason::InvalidConfiguration, message })
-}
-
-/// Logs what the command is waiting for: immediately, on every change, and every fifteen seconds.
-struct Progress {
-    since: Instant,
-    last: Option<(Instant, String)>,
-}
-
-impl Progress {
-    fn new() -> Self {
-        Self { since: Instant::now(), last: None }
-    }
-
-    fn report(&mut self, what: &str) {
-        let due = self.last.as_ref().is_none_or(|(at, text)| text != what || at.elapsed() >= PROGRESS_INTERVAL);
-        if due {
-            tracing::info!(seconds = self.since.elapsed().as_secs(), "waiting: {what}");
-            self.last = Some((Instant::now(), what.to_owned()));
-        }
-    }
 }

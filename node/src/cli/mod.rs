@@ -21,6 +21,7 @@ pub mod light;
 pub mod load;
 mod members;
 pub mod metrics;
+mod mounts;
 pub mod offline;
 pub mod output;
 mod owner_key;

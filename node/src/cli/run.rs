@@ -1,6 +1,6 @@
 //! Runs a node.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bizra_driver::Versions;
 use bizra_simplex::Version;
@@ -8,11 +8,13 @@ use clap::Args;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::backup::CredentialArgs;
-use super::files;
 use super::signals::StopSignals;
 use super::termination::CliError;
+use super::{files, mounts};
 use crate::backup::BackupSettings;
-use crate::configuration::Configuration;
+use crate::configuration::{Configuration, certificate_files};
+use crate::identity::SignerFolder;
+use crate::monitoring::MonitoringListener;
 use crate::node::{Node, NodeOptions};
 
 /// Run a node until it receives SIGTERM or Ctrl-C.
@@ -43,6 +45,10 @@ pub struct RunCommand {
     /// follows the chain if other validators activate such a version.
     #[arg(long, value_name = "VERSION", env = "BIZRA_PROTOCOL_VERSION_LIMIT")]
     pub protocol_version_limit: Option<u32>,
+    /// Wait until the genesis file and valid certificates exist, instead of exiting. Requests to the monitoring port
+    /// wait as well.
+    #[arg(long, env = "BIZRA_WAIT_FOR_FILES")]
+    pub wait_for_files: bool,
     /// Stop when standard input is closed, for example because the parent process exited.
     #[arg(long)]
     pub stop_on_stdin_close: bool,
@@ -63,13 +69,36 @@ impl RunCommand {
             self;
         let owner_seed = self.backup_owner_seed;
         let backup = backup.map(|url| BackupSettings { bucket: credentials.for_bucket(url), owner_seed });
+        let mut stop = std::pin::pin!(signals.wait_for(stop_on_stdin_close));
+        let mut monitoring = None;
+        if self.wait_for_files {
+            tokio::select! {
+                listener = wait_for_files(&config) => monitoring = Some(listener?),
+                () = &mut stop => return Ok(()),
+            }
+        }
+        // Read this after the wait, during which the node may have been fenced.
         let configuration = files::node_configuration(&config)?;
         crate::configuration::warn_about_ignored_settings(&config);
         let configuration = Configuration { history, traces, ..configuration };
         let versions = Versions { limit: protocol_version_limit.map(Version), ..Versions::LATEST };
-        let stop = async move { signals.wait_for(stop_on_stdin_close).await };
-        Node::run(configuration, &config, NodeOptions { versions, backup }, stop).await.map_err(CliError::Stopped)
+        let options = NodeOptions { versions, backup, monitoring };
+        Node::run(configuration, &config, options, stop).await.map_err(CliError::Stopped)
     }
+}
+
+/// Waits for the genesis and the certificates. Meanwhile, a startup probe waits in the returned listener's backlog, so
+/// it neither fails nor passes early.
+async fn wait_for_files(configuration_file: &Path) -> Result<MonitoringListener, CliError> {
+    let configuration = files::node_configuration(configuration_file)?;
+    let listener = MonitoringListener::bind(configuration.listen.monitoring).map_err(CliError::stopped)?;
+    mounts::wait_for_file(&configuration.genesis_file).await;
+    if let Some(tls) = &configuration.tls {
+        let signer = SignerFolder::open(&configuration.data_dir, &configuration.volume_id);
+        let key = signer.and_then(|signer| signer.tls_key()).map_err(CliError::stopped)?;
+        mounts::wait_for_certificates(&certificate_files(tls), &key, &configuration.node_name).await;
+    }
+    Ok(listener)
 }
 
 /// Raises the soft limit on open files to the hard limit. The usual soft limit is 1,024, which the tables of an archive

@@ -1,6 +1,7 @@
 //! Serves `/livez`, `/readyz`, `/metrics` and `/peers` on a dedicated port.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::State;
@@ -50,6 +51,23 @@ impl From<MonitoringError> for Termination {
     }
 }
 
+/// The endpoint's socket. Connections wait in its backlog until an endpoint serves it.
+#[derive(Clone, Debug)]
+pub struct MonitoringListener {
+    address: SocketAddr,
+    socket: Arc<std::net::TcpListener>,
+}
+
+impl MonitoringListener {
+    /// Starts listening.
+    pub fn bind(address: SocketAddr) -> Result<Self, MonitoringError> {
+        let failed = |source| MonitoringError::Bind { address, source };
+        let socket = std::net::TcpListener::bind(on_this_host(address)).map_err(failed)?;
+        socket.set_nonblocking(true).map_err(failed)?;
+        Ok(Self { address, socket: Arc::new(socket) })
+    }
+}
+
 /// The running endpoint.
 pub struct MonitoringEndpoint {
     local_address: SocketAddr,
@@ -60,14 +78,14 @@ pub struct MonitoringEndpoint {
 
 impl MonitoringEndpoint {
     /// Starts serving. Start this first, so that probes are answered while the rest of the node starts.
-    pub async fn start(
-        listen: SocketAddr,
+    pub fn start(
+        MonitoringListener { address, socket }: MonitoringListener,
         registry: Registry,
         status: StatusHandle,
         connections: &ConnectionMetrics,
     ) -> Result<Self, MonitoringError> {
-        let failed = |source| MonitoringError::Bind { address: listen, source };
-        let listener = TcpListener::bind(on_this_host(listen)).await.map_err(failed)?;
+        let failed = |source| MonitoringError::Bind { address, source };
+        let listener = socket.try_clone().and_then(TcpListener::from_std).map_err(failed)?;
         let local_address = listener.local_addr().map_err(failed)?;
         let listener = ClientListener::new(listener, "monitoring", connections.clone());
         let gauges = StatusGauges::register(&registry)?;
@@ -189,9 +207,9 @@ mod tests {
     async fn probes_and_metrics_follow_the_status() {
         let status = StatusHandle::new(NodeStatus::default());
         let registry = Registry::of_process().unwrap();
-        let listen = "127.0.0.1:0".parse().unwrap();
+        let listener = MonitoringListener::bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let connections = ConnectionMetrics::new(&registry).unwrap();
-        let endpoint = MonitoringEndpoint::start(listen, registry, status.clone(), &connections).await.unwrap();
+        let endpoint = MonitoringEndpoint::start(listener, registry, status.clone(), &connections).unwrap();
         let address = endpoint.local_address();
         assert!(get(address, "/livez").await.starts_with("HTTP/1.1 200"));
         let unready = get(address, "/readyz").await;

@@ -10,7 +10,7 @@ mod traces;
 
 use bizra_monitoring::Registry;
 
-pub use http::{MonitoringEndpoint, MonitoringError};
+pub use http::{MonitoringEndpoint, MonitoringError, MonitoringListener};
 pub use status::StatusHandle;
 pub use traces::{TraceParent, Traces};
 

@@ -70,6 +70,13 @@ impl Devnet {
         bizra_node::configuration::load(self.configuration_file(node).as_ref()).unwrap()
     }
 
+    pub(crate) fn set_signing(&self, node: usize, signing: &str) {
+        let file = self.configuration_file(node);
+        let text = fs::read_to_string(&file).unwrap();
+        let rest: Vec<&str> = text.lines().filter(|line| !line.starts_with("signing = ")).collect();
+        fs::write(&file, format!("signing = \"{signing}\"\n{}", rest.join("\n"))).unwrap();
+    }
+
     pub(crate) fn genesis(&self) -> LoadedGenesis {
         LoadedGenesis::load(self.path("genesis.json").as_ref()).unwrap()
     }
@@ -101,7 +108,7 @@ impl Devnet {
         self.nodes[node].as_ref().unwrap().id()
     }
 
-    fn log_file(&self, node: usize) -> String {
+    pub(crate) fn log_file(&self, node: usize) -> String {
         self.path(&format!("{}/test.log", self.name(node)))
     }
 

@@ -5,13 +5,6 @@ use crate::common::waiting::wait;
 
 const FENCED: usize = 3;
 
-fn set_signing(devnet: &Devnet, signing: &str) {
-    let file = devnet.configuration_file(FENCED);
-    let text = std::fs::read_to_string(&file).unwrap();
-    let rest: Vec<&str> = text.lines().filter(|line| !line.starts_with("signing = ")).collect();
-    std::fs::write(&file, format!("signing = \"{signing}\"\n{}", rest.join("\n"))).unwrap();
-}
-
 /// Returns `Some` if the node is in sync, is not ready and has not voted for any block.
 fn is_fenced(devnet: &Devnet) -> Option<()> {
     let metrics = devnet.metrics(FENCED)?;
@@ -25,7 +18,7 @@ fn a_fenced_validator_follows_the_chain_without_signing_even_after_a_kill() {
     (0..4).for_each(|node| devnet.run(node));
     wait("the validator votes", || devnet.count(FENCED, "bizra_last_voted_height").filter(|height| *height > 0));
 
-    set_signing(&devnet, "fenced");
+    devnet.set_signing(FENCED, "fenced");
     wait("the fence to take effect", || is_fenced(&devnet));
     let height = devnet.height(FENCED).unwrap();
     devnet.wait_height(FENCED, height + 5);
@@ -38,7 +31,7 @@ fn a_fenced_validator_follows_the_chain_without_signing_even_after_a_kill() {
     devnet.wait_height(FENCED, height + 5);
     assert_eq!(is_fenced(&devnet), Some(()));
 
-    set_signing(&devnet, "allowed");
+    devnet.set_signing(FENCED, "allowed");
     wait("the validator to vote again", || {
         devnet.count(FENCED, "bizra_last_voted_height").filter(|height| *height > 0)
     });

@@ -9,6 +9,7 @@ mod history;
 mod integrations;
 mod join;
 mod kill;
+mod late_files;
 mod light;
 mod operator;
 mod peering;
