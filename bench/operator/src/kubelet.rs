@@ -1,6 +1,6 @@
 //! Simulates the kubelets of all pods. For each pod it reports keys like the first init container, waits for the
-//! genesis and the certificate like the second, and then starts the node. This takes two status writes per pod; a real
-//! kubelet makes a few more.
+//! genesis and the certificate, and then starts the node. This takes two status writes per pod; a real kubelet makes a
+//! few more.
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
@@ -172,8 +172,8 @@ impl Kubelet {
     }
 
     async fn report(&self, pod: &Pod) {
-        let spec = pod.spec.as_ref().unwrap();
-        let arguments = spec.init_containers.as_ref().unwrap()[0].args.as_ref().unwrap();
+        let init = pod.spec.as_ref().unwrap().init_containers.as_ref().unwrap();
+        let arguments = init[0].args.as_ref().unwrap();
         let after = |flag: &str| {
             let place = arguments.iter().position(|argument| argument == flag).unwrap();
             arguments[place + 1].clone()
@@ -181,8 +181,12 @@ impl Kubelet {
         let volume = self.volumes.of(&after("--volume-id"));
         let mut key = container("key", &done(), true);
         key["state"]["terminated"]["message"] = json!(volume.report(&after("--chain-id")));
-        let genesis = container("genesis", &json!({"running": {}}), false);
-        self.patch(pod, json!({"phase": "Pending", "initContainerStatuses": [key, genesis]})).await;
+        let waiting = |name| container(name, &json!({"running": {}}), false);
+        let status = match init.get(1) {
+            Some(genesis) => json!({"phase": "Pending", "initContainerStatuses": [key, waiting(&genesis.name)]}),
+            None => json!({"phase": "Running", "initContainerStatuses": [key], "containerStatuses": [waiting("node")]}),
+        };
+        self.patch(pod, status).await;
     }
 
     async fn run(&self, pod: &Pod, network: &str, ready: &Ready) {
@@ -205,7 +209,9 @@ impl Kubelet {
         self.nodes.run(node_status, &volume.key, &ready.certificate, &volume.tls_key, &ready.operator_ca);
         let init = pod.status.as_ref().and_then(|status| status.init_container_statuses.clone());
         let mut init = serde_json::to_value(init).unwrap();
-        init[1]["state"] = done();
+        if let Some(genesis) = init.get_mut(1) {
+            genesis["state"] = done();
+        }
         self.patch(pod, running(address_of(network), Some(init))).await;
     }
 
@@ -228,7 +234,7 @@ fn done() -> Value {
 
 fn container(name: &str, state: &Value, ready: bool) -> Value {
     json!({
-        "name": name, "state": state, "ready": ready, "restartCount": 0,
+        "name": name, "state": state, "started": ready, "ready": ready, "restartCount": 0,
         "image": "localhost/bizra:dev", "imageID": "",
     })
 }

@@ -6,6 +6,7 @@ use std::{
 };
 
 use bizra_proto::ceremony::{KeyReport, genesis_hash, prove_possession};
+use bizra_simplex::Protocol;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 
 /// The keys of one node.
@@ -24,13 +25,13 @@ impl Volume {
     /// The termination message of the init container.
     pub(crate) fn report(&self, chain_id: &str) -> String {
         let request = rcgen::CertificateParams::default().serialize_request(&self.tls_key).unwrap();
-        serde_json::to_string(&KeyReport {
+        let report = KeyReport {
             public_key: self.public_key(),
             proof_of_possession: prove_possession(&self.key, chain_id),
             certificate_request: request.pem().unwrap(),
             genesis_hash: None,
-        })
-        .unwrap()
+        };
+        serde_json::to_string(&report.with_protocol_version(Protocol::LATEST.version().0)).unwrap()
     }
 }
 

@@ -252,6 +252,7 @@ impl Cached for Pod {
                 state: container.state,
                 last_state: container.last_state,
                 restart_count: container.restart_count,
+                started: container.started,
                 ..ContainerStatus::default()
             };
             let all_bare = |containers: Vec<ContainerStatus>| containers.into_iter().map(bare).collect();

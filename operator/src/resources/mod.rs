@@ -19,6 +19,7 @@ pub mod projection;
 pub mod quantity;
 pub mod revision;
 pub mod service;
+pub mod startup;
 pub mod survey;
 pub mod workload;
 

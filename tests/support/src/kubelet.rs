@@ -220,6 +220,11 @@ impl Kubelet {
             let report = self.report(&volume_id, &arguments[4]);
             let mut status = status("Pending", &report, &json!({"running": {}}), None);
             let init = pod.spec.as_ref().unwrap().init_containers.as_ref().unwrap();
+            if init.iter().all(|container| container.name != "genesis") {
+                status["initContainerStatuses"].as_array_mut().unwrap().pop();
+                status["containerStatuses"] = json!([container("node", &json!({"running": {}}), false)]);
+                status["containerStatuses"][0]["started"] = json!(false);
+            }
             if let Some(reset) = init.iter().find(|container| container.name == "reset") {
                 self.faults.lock().unwrap().remove(&name);
                 self.resets.lock().unwrap().push((name.clone(), reset.args.clone().unwrap()));
@@ -481,7 +486,9 @@ fn status(phase: &str, report: &str, genesis: &Value, node: Option<(&Value, Opti
 async fn patch(pods: &Api<Pod>, pod: &Pod, mut status: Value) -> Result<(), kube::Error> {
     if status.as_object_mut().unwrap().remove("genesisDone").is_some() {
         let mut init = serde_json::to_value(&pod.status.as_ref().unwrap().init_container_statuses).unwrap();
-        init[1]["state"] = done();
+        if let Some(second) = init.get_mut(1) {
+            second["state"] = done();
+        }
         status["initContainerStatuses"] = init;
     }
     // As with a real kubelet, the UID keeps this status off a successor that has the same name.

@@ -30,7 +30,7 @@ use crate::{
         quorum::container_runs,
     },
     probe::ReportedStatus,
-    resources::{labels, pod},
+    resources::{labels, pod, startup},
     runtime::shorten,
 };
 
@@ -345,6 +345,10 @@ fn stuck(observed: &Observed, pod: &Pod) -> Option<String> {
     let stuck_after = observed.limits.stuck_after;
     let network = observed.network.as_ref()?.status.as_ref()?;
     if !is_true(&network.conditions, condition::QUORUM_SAFE) || !container_runs(pod) || observed.idle < stuck_after {
+        return None;
+    }
+    // Neither a restart nor a resync provides a missing certificate.
+    if startup::is_waiting(pod) {
         return None;
     }
     // On a lost host, `Ready=False` is set by the control plane, not by the kubelet, so it is no evidence.

@@ -161,6 +161,18 @@ fn a_node_is_stuck_only_if_its_kubelet_agrees_and_the_network_has_a_quorum() {
 }
 
 #[test]
+fn a_node_that_waits_for_its_certificate_is_not_stuck() {
+    let stuck_after = HealingLimits::default().stuck_after;
+    let mut observed = without_progress(stuck_after, stuck_after.as_secs() + 1);
+    observed.reported = ReportedStatus::Unknown("no response".to_owned());
+    let status = observed.pod.as_mut().unwrap().status.as_mut().unwrap();
+    status.container_statuses.as_mut().unwrap()[0].started = Some(false);
+    assert_eq!(fault_code(&decide(&node(0), &observed)), "Stuck");
+    startup::remove_genesis_container(observed.pod.as_mut().unwrap());
+    assert_eq!(decide(&node(0), &observed), Healing::default());
+}
+
+#[test]
 fn an_unreachable_host_is_reported_and_its_node_is_not_repaired() {
     let stuck_after = HealingLimits::default().stuck_after;
     let mut lost = without_progress(stuck_after, stuck_after.as_secs() + 1);

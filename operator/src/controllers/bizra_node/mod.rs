@@ -9,6 +9,8 @@ pub mod observe;
 pub mod peering;
 pub mod plan;
 pub mod report;
+#[cfg(test)]
+mod startup_tests;
 pub mod termination;
 
 use std::{sync::Arc, time::Duration};

@@ -23,7 +23,7 @@ use crate::{
         quorum,
     },
     probe::{ProbeTarget, ReportedStatus},
-    resources::{names, platform::Platform},
+    resources::{names, platform::Platform, startup},
 };
 
 /// All inputs to the plan.
@@ -186,10 +186,10 @@ fn followers(nodes: &[Arc<BizraNode>], listed: &[String], validators: &[Validato
     (voters.clone(), voters.into_iter().chain(others).collect())
 }
 
-/// The address to poll, once the node's container is running.
+/// The address to poll, once the node has started.
 fn probe_target(pod: &Pod, network: Option<&Network>) -> Option<ProbeTarget> {
     let status = pod.status.as_ref()?;
-    if !quorum::container_runs(pod) {
+    if !quorum::container_runs(pod) || startup::is_waiting(pod) {
         return None;
     }
     Some(ProbeTarget {

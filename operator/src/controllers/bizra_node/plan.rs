@@ -37,7 +37,7 @@ use crate::{
         config_map::{self, Neighbors, NodeSettings},
         genesis,
         labels::{self, Component},
-        names, node as node_builder, pod, projection, revision, short_hash,
+        names, node as node_builder, pod, projection, revision, short_hash, startup,
     },
     runtime::{Manifest, Write, needs_apply},
 };
@@ -553,7 +553,7 @@ impl Planner<'_> {
             self.stall_without_quorum("the node's keys are missing or refuse to sign");
         }
         let Some(existing) = &self.observed.pod else {
-            let mut desired = desired;
+            let mut desired = self.with_fewest_containers(desired);
             let annotations = desired.metadata.annotations.get_or_insert_default();
             annotations.insert(labels::DEFAULT_IMAGE.to_owned(), node_builder::image_reference(default_image));
             if let Some(documents) = self.documents() {
@@ -577,7 +577,8 @@ impl Planner<'_> {
             self.step(Write::delete(existing), Some(event));
             return Ok(());
         }
-        self.plan.replacement = (self.plan.up_to_date == Some(false)).then(|| Box::new(desired));
+        self.plan.replacement =
+            (self.plan.up_to_date == Some(false)).then(|| Box::new(self.with_fewest_containers(desired)));
         self.touch(existing);
         self.count_in_budget(existing);
         let due = match (self.plan.healing.next, &self.plan.healing.repair) {
@@ -601,6 +602,16 @@ impl Planner<'_> {
             self.plan.repairs = Some(repair);
         }
         Ok(())
+    }
+
+    fn with_fewest_containers(&self, mut pod: Pod) -> Pod {
+        if self.component() == Component::FullNode
+            && let Some(Ok(genesis)) = self.observed.genesis.as_ref().and_then(file).map(parse_genesis)
+            && genesis.parameters.protocol_version >= startup::WAITING_PROTOCOL_VERSION
+        {
+            startup::remove_genesis_container(&mut pod);
+        }
+        pod
     }
 
     fn quorum_is_safe(&self) -> bool {

@@ -28,7 +28,7 @@ use crate::{
     },
     planted::{self, Bug},
     probe::ReportedStatus,
-    resources::{config_map, pod},
+    resources::{config_map, pod, startup},
     runtime::WriteError,
 };
 
@@ -388,7 +388,7 @@ fn pod_is_ready(pod: &Pod) -> bool {
     conditions.into_iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
-/// Why the node's container is not running.
+/// Why the node has not started.
 fn pod_failure(pod: &Pod) -> Option<Reason> {
     let status = pod.status.as_ref();
     let unscheduled = status
@@ -405,13 +405,22 @@ fn pod_failure(pod: &Pod) -> Option<Reason> {
     let main = status.and_then(|status| status.container_statuses.as_ref()).unwrap_or(&empty);
     let named = |list: &'_ [ContainerStatus], name: &str| list.iter().find(|status| status.name == name).cloned();
 
-    let ordered = pod.spec.as_ref().and_then(|spec| spec.init_containers.as_ref());
-    let ordered = || ordered.into_iter().flatten().map(|container| container.name.as_str());
-    let reset = ordered().find(|name| *name == pod::RESET_CONTAINER);
-    let restarts = ordered().filter(|name| name.starts_with(pod::RESTART_CONTAINER) || *name == pod::RESTORE_CONTAINER);
-    let expected =
-        [Some(pod::KEY_CONTAINER), reset, Some(pod::GENESIS_CONTAINER)].into_iter().flatten().chain(restarts);
-    for name in expected {
+    let waiting = || Reason::new("WaitingForGenesis", "the node is waiting for the genesis and its certificate");
+    for container in pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten()) {
+        let name = container.name.as_str();
+        let unfinished = match name {
+            pod::KEY_CONTAINER => Reason::new("KeyPending", "the node is generating or loading its keys"),
+            pod::RESET_CONTAINER => Reason::new("ResettingDatabase", "the database is being moved aside"),
+            pod::GENESIS_CONTAINER => waiting(),
+            pod::RESTORE_CONTAINER => {
+                Reason::new("Restoring", "the database is being restored; the container's log shows the progress")
+            }
+            _ if name.starts_with(pod::RESTART_CONTAINER) => {
+                Reason::new("ApplyingRestart", "the node is applying a chain restart signed by the owners")
+            }
+            // An injected sidecar never finishes.
+            _ => continue,
+        };
         let Some(container) = named(init, name) else {
             return Some(Reason::new("PodPending", "the pod is waiting for its host and volume"));
         };
@@ -424,24 +433,18 @@ fn pod_failure(pod: &Pod) -> Option<Reason> {
             .and_then(|state| state.terminated.as_ref())
             .is_some_and(|terminated| terminated.exit_code == 0);
         if !done {
-            return Some(match name {
-                pod::KEY_CONTAINER => Reason::new("KeyPending", "the node is generating or loading its keys"),
-                pod::RESET_CONTAINER => Reason::new("ResettingDatabase", "the database is being moved aside"),
-                pod::RESTORE_CONTAINER => {
-                    Reason::new("Restoring", "the database is being restored; the container's log shows the progress")
-                }
-                name if name.starts_with(pod::RESTART_CONTAINER) => {
-                    Reason::new("ApplyingRestart", "the node is applying a chain restart signed by the owners")
-                }
-                _ => Reason::new("WaitingForGenesis", "the node is waiting for the genesis and its certificate"),
-            });
+            return Some(unfinished);
         }
     }
     match named(main, pod::NODE_CONTAINER) {
         None => Some(Reason::new("PodPending", "the container is about to start")),
         Some(container) => container_failure(&container).or_else(|| {
             let running = container.state.as_ref().is_some_and(|state| state.running.is_some());
-            (!running).then(|| Reason::new("PodPending", "the container is about to start"))
+            if running {
+                startup::is_waiting(pod).then(waiting)
+            } else {
+                Some(Reason::new("PodPending", "the container is about to start"))
+            }
         }),
     }
 }

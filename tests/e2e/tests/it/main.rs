@@ -25,5 +25,6 @@ mod replacement;
 mod resilience;
 mod rollback;
 mod security;
+mod startup;
 mod status;
 mod validators;
