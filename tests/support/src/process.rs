@@ -108,7 +108,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        self.end(GRACE);
+        // This comes first, because the log of a disposable process is deleted when it ends.
         if std::thread::panicking() {
             let text = std::fs::read(&self.log).unwrap_or_default();
             let text = String::from_utf8_lossy(&text);
@@ -116,6 +116,7 @@ impl Drop for Process {
             let end = lines[lines.len().saturating_sub(LINES)..].join("\n");
             eprintln!("the end of {}:\n{end}", self.log.display());
         }
+        self.end(GRACE);
     }
 }
 
