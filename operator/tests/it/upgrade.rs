@@ -74,7 +74,10 @@ async fn wait_until_healthy(scenario: &Scenario, metrics: impl Fn() -> Metrics) 
 #[ignore = "needs the released operator; make test-all runs it"]
 async fn a_running_network_survives_an_operator_upgrade_and_downgrade() {
     let released = released_directory();
-    let own = tokio::task::spawn_blocking(|| Cluster::start(&Additions::default())).await.unwrap();
+    // The released operator cannot start if the API server offers streaming lists but its etcd is too old for them.
+    let additions =
+        Additions { api_server: Some(|_| vec!["--feature-gates=WatchList=false".to_owned()]), ..Additions::default() };
+    let own = tokio::task::spawn_blocking(move || Cluster::start(&additions)).await.unwrap();
     let admin = own.admin();
     for file in std::fs::read_dir(released.join("crds")).unwrap() {
         let path = file.unwrap().path();
