@@ -9,7 +9,7 @@ use bizra_operator::{
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a network of its own; make test-all runs it"]
+#[ignore = "needs a dedicated network; make test-all runs it"]
 async fn a_full_node_whose_certificate_is_late_waits_without_a_restart() -> Result<(), ScenarioError> {
     let scenario = Scenario::start("startup").await?;
     let mut network = small_network("startup-1")?;
