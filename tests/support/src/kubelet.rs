@@ -90,6 +90,17 @@ pub enum Fault {
     Stuck,
 }
 
+impl Fault {
+    /// The pod's status if this fault makes the node exit, which it then does at every start.
+    fn crash(self) -> Option<Value> {
+        match self {
+            Self::Corrupt => Some(crashed(13, CORRUPT)),
+            Self::Keyless => Some(crashed(14, KEYLESS)),
+            Self::Stuck => None,
+        }
+    }
+}
+
 /// The objects that the kubelet reads at the start of a round.
 struct Snapshot {
     maps: BTreeMap<String, BTreeMap<String, String>>,
@@ -233,19 +244,12 @@ impl Kubelet {
             return patch(pods, pod, status).await;
         }
         let fault = self.faults.lock().unwrap().get(&name).copied();
+        if let Some(status) = fault.and_then(Fault::crash) {
+            servers.remove(&pod.uid().unwrap());
+            return patch(pods, pod, status).await;
+        }
         if phase != "Pending" {
-            match fault {
-                None => return Ok(()),
-                Some(Fault::Corrupt) => {
-                    servers.remove(&pod.uid().unwrap());
-                    return patch(pods, pod, crashed(13, CORRUPT)).await;
-                }
-                Some(Fault::Keyless) => {
-                    servers.remove(&pod.uid().unwrap());
-                    return patch(pods, pod, crashed(14, KEYLESS)).await;
-                }
-                Some(Fault::Stuck) => return self.mark_unready(pods, pod).await,
-            }
+            return if fault == Some(Fault::Stuck) { self.mark_unready(pods, pod).await } else { Ok(()) };
         }
         let image = pod.spec.as_ref().unwrap().containers[0].image.clone().unwrap();
         if image.ends_with(":broken") {
@@ -266,9 +270,8 @@ impl Kubelet {
             volume.pinned = Some(hash.clone());
             (volume.key, volume.tls_key.serialize_pem())
         };
-        let corrupt = (fault == Some(Fault::Corrupt)).then(|| (13, CORRUPT.to_owned()));
         let failure = self.failures.lock().unwrap().get(&name).cloned();
-        if let Some((code, message)) = failure.or(corrupt) {
+        if let Some((code, message)) = failure {
             return patch(pods, pod, crashed(code, &message)).await;
         }
         let address = next_address();
