@@ -224,6 +224,17 @@ impl Scenario {
         Ok(self.pod(validator).await?.uid().unwrap_or_default())
     }
 
+    /// Waits until a `BizraNode` exists and one of its conditions has this reason.
+    pub async fn wait_node_reason(&self, node: &str, reason: &str, seconds: u64) -> Result<(), ScenarioError> {
+        self.wait(&format!("{node} reports {reason}"), seconds, || async {
+            let node = self.api::<BizraNode>().get_opt(node).await?;
+            let conditions = node.and_then(|node| node.status).unwrap_or_default().conditions;
+            let has_reason = conditions.iter().any(|condition| condition.reason == reason);
+            Ok(if has_reason { Ok(()) } else { Err(format!("{conditions:?}")) })
+        })
+        .await
+    }
+
     /// Waits until a `BizraNode` is Ready.
     pub async fn wait_node_ready(&self, node: &str, seconds: u64) -> Result<(), ScenarioError> {
         self.wait(&format!("{node} is ready"), seconds, || async {

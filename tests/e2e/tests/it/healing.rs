@@ -39,17 +39,6 @@ async fn process_of(testbed: &Testbed, validator: &str) -> Result<Process, Scena
     Process::of_pod(&testbed.scenario.pod_uid(validator).await?, "bizra-node")
 }
 
-/// Waits until one of a node's conditions has this reason.
-async fn wait_reason(scenario: &Scenario, node: &str, reason: &str, seconds: u64) -> Outcome {
-    scenario
-        .wait(&format!("{node} reports {reason}"), seconds, || async {
-            let conditions = scenario.api::<BizraNode>().get(node).await?.status.unwrap_or_default().conditions;
-            let has_reason = conditions.iter().any(|condition| condition.reason == reason);
-            Ok(if has_reason { Ok(()) } else { Err(format!("{conditions:?}")) })
-        })
-        .await
-}
-
 async fn change_node(testbed: &Testbed, node: &str, spec: Value) -> Outcome {
     let patch = Patch::Merge(json!({ "spec": spec }));
     testbed.scenario.api::<BizraNode>().patch(node, &PatchParams::default(), &patch).await?;
@@ -87,7 +76,7 @@ async fn a_validator_with_a_crash_loop_or_a_hung_process_is_healed() -> Outcome 
             .await?;
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
-    wait_reason(&testbed.scenario, "demo-v2", "CrashLoop", 30).await?;
+    testbed.scenario.wait_node_reason("demo-v2", "CrashLoop", 30).await?;
     testbed.recovers(&before, ExpectedProcess::New, REPAIR_SECONDS).await?;
     assert_eq!(testbed.scenario.pod_uid("demo-v2").await?, uid, "a new pod would not help");
     testbed.end("process killed three times").await?;

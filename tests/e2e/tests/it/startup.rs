@@ -1,11 +1,7 @@
 //! A full node waits for its certificate in its own container (ADR 0072).
 
 use bizra_e2e::scenario::{Scenario, ScenarioError, small_network};
-use bizra_operator::{
-    api::{BizraNode, condition},
-    domain::conditions::find,
-    resources::pod,
-};
+use bizra_operator::{api::condition, resources::pod};
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -21,13 +17,7 @@ async fn a_full_node_whose_certificate_is_late_waits_without_a_restart() -> Resu
     scenario.apply(&network).await?;
     scenario.wait_condition("demo", condition::PAUSED, "Paused", 60).await?;
     scenario.apply_readers(json!({"replicas": 1})).await?;
-    let is_waiting = || async {
-        let node = scenario.api::<BizraNode>().get_opt("readers-0").await?;
-        let conditions = node.and_then(|node| node.status).unwrap_or_default().conditions;
-        let ready = find(&conditions, condition::READY).filter(|ready| ready.reason == "WaitingForGenesis");
-        Ok(ready.map(drop).ok_or_else(|| format!("{conditions:?}")))
-    };
-    scenario.wait("the node waits for its certificate", 120, is_waiting).await?;
+    scenario.wait_node_reason("readers-0", "WaitingForGenesis", 120).await?;
     let waiting = scenario.pod("readers-0").await?;
     assert_eq!(waiting.spec.unwrap().init_containers.unwrap().len(), 1);
 
