@@ -11,6 +11,7 @@ check() {
 
 check format cargo fmt --all --check
 check clippy cargo clippy --release --locked --workspace --all-targets --features bizra-projections/all-stores -- --deny warnings
+check features scripts/lint-features.sh
 # The test summary in CI fails on any other reason, but only after the whole suite has run.
 check ignore-reasons bash -c '! git grep -nE "^ *#\[ignore" -- "*.rs" | grep -v "; make test-all runs it\"]$"'
 check gofmt bash -c 'test -z "$(gofmt -l tools/cluster bench/cometbft bench/operator/peer | tee /dev/stderr)"'
