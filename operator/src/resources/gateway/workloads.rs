@@ -205,8 +205,8 @@ fn rate_limit(owner: &Owner<'_>, gateway: &GatewaySpec) -> Container {
         ("LOG_LEVEL", "warn".to_owned()),
         ("REDIS_SOCKET_TYPE", "tcp".to_owned()),
         ("REDIS_URL", gateway.rate_limit.redis_address.clone().unwrap_or(own)),
-        // The default of ten seconds would hold up every request.
-        ("REDIS_TIMEOUT", "100ms".to_owned()),
+        // This limits only connecting, with DNS and TLS. The service exits if its first connection fails.
+        ("REDIS_TIMEOUT", "2s".to_owned()),
         ("RUNTIME_ROOT", "/etc/limits".to_owned()),
         ("RUNTIME_SUBDIRECTORY", "bizra".to_owned()),
         ("RUNTIME_WATCH_ROOT", "false".to_owned()),

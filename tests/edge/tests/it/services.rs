@@ -64,9 +64,25 @@ async fn entra_tokens_pass_with_keys_from_a_dual_stack_host_that_has_a_private_c
     assert!(metrics.0.contains("\nenvoy_http_jwt_authn_jwks_fetch_failed{"));
 }
 
+/// Returns a port that forwards to `target`, with handshakes as slow as those of a server in another region.
+async fn delay_handshakes(target: u16) -> u16 {
+    let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            tokio::spawn(async move {
+                tokio::time::sleep(std::time::Duration::from_millis(300)).await;
+                let mut server = tokio::net::TcpStream::connect(("127.0.0.1", target)).await?;
+                tokio::io::copy_bidirectional(&mut client, &mut server).await
+            });
+        }
+    });
+    port
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts a second gateway and Redis; make test-all runs it"]
-async fn cognito_tokens_pass_and_are_counted_in_a_redis_with_tls_and_a_password() {
+async fn cognito_tokens_pass_and_are_counted_in_a_distant_redis_with_tls_and_a_password() {
     let (ca, key, port) = (PrivateCa::default(), Key::new("first"), free_port());
     let (issuer, identity) = (Issuer::start(&[&key]), ca.issue("localhost"));
     std::fs::write(ca.folder().join("password"), "hunter2").unwrap();
@@ -75,6 +91,7 @@ async fn cognito_tokens_pass_and_are_counted_in_a_redis_with_tls_and_a_password(
     redis.args(["--save", "", "--requirepass", "hunter2", "--tls-cert-file"]).arg(identity.certificate);
     let redis = Process::start(redis.arg("--tls-key-file").arg(identity.key), &ca.folder().join("redis.log"));
     wait("Redis", || std::net::TcpStream::connect(("127.0.0.1", port)).ok());
+    let port = delay_handshakes(port).await;
     let gateway = json!({
         "authentication": {
             "issuer": ISSUER, "audiences": ["first-app", "second-app"], "jwksUri": issuer.jwks_uri,
