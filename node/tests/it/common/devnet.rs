@@ -196,6 +196,17 @@ impl Devnet {
         self.load_at(0..nodes, arguments)
     }
 
+    /// Sends transfers to the first `nodes` nodes until the first one reaches a height. All must be applied. An idle
+    /// chain grows by only one block per second.
+    pub(crate) fn load_until_height(&self, nodes: usize, height: u64) -> u64 {
+        wait_for_count("the height under load", height, || {
+            let arguments = ["--count", "400", "--rate", "150", "--accounts", "50", "--require-all"];
+            let output = self.load(nodes, &arguments).output().unwrap();
+            assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+            self.height(0)
+        })
+    }
+
     /// Returns a command that sends transfers to the given nodes.
     pub(crate) fn load_at(&self, nodes: Range<usize>, arguments: &[&str]) -> Command {
         let mut command = command(&["load"]);

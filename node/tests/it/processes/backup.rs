@@ -6,6 +6,7 @@ use std::process::Command;
 
 use bizra_node::consensus::{RecordFile, binding};
 use bizra_node::identity::SignerFolder;
+use bizra_node::storage::Space;
 use bizra_simplex::types::{Digest, Epoch, View};
 use bizra_test_support::random::Random;
 use bizra_test_support::s3::{BUCKET, S3};
@@ -97,6 +98,9 @@ fn assert_cut_off_validator_stays_silent(devnet: &mut Devnet, document: &str) {
     let genesis_hash = devnet.genesis().hash;
     let latest_vote = || latest_vote(&data, genesis_hash);
     let before = latest_vote();
+    let epoch = serde_json::from_slice::<Value>(&fs::read(document).unwrap()).unwrap()["epoch"].as_u64().unwrap();
+    // The backup node is down, so the validators can serve a proven snapshot only two epochs after the restart.
+    devnet.load_until_height(4, (epoch + 2) * 32 + 16);
     // An administrator discards its blocks and starts it in place of its successor.
     run(&["reset-database", "--data-dir", &data]).unwrap();
     apply(document, &config).unwrap();
@@ -111,7 +115,6 @@ fn assert_cut_off_validator_stays_silent(devnet: &mut Devnet, document: &str) {
     let height = devnet.wait_height(0, 1);
     devnet.wait_height(3, height + 3);
     old.stop();
-    let epoch = serde_json::from_slice::<Value>(&fs::read(document).unwrap()).unwrap()["epoch"].as_u64().unwrap();
     let after = latest_vote();
     assert!(after == before || after == (Epoch(epoch), View(0)), "{before:?} became {after:?}");
     devnet.run(3);
@@ -252,12 +255,13 @@ fn two_writers_that_are_killed_200_times_leave_no_gap() {
 #[ignore = "needs SeaweedFS; make test-all runs it"]
 fn the_backup_has_no_gap_after_wrong_credentials_and_outages_of_the_bucket_and_of_its_node() {
     let blocks = std::env::var("BIZRA_OUTAGE_BLOCKS").map_or(600, |blocks| blocks.parse().unwrap());
-    let space = bizra_node::storage::Space::of(&std::env::temp_dir()).unwrap();
-    assert!(
-        space.free_bytes > space.total_bytes / 5,
-        "nodes keep blocks for a backup only while a fifth of their volume is free; set TMPDIR to an emptier file system"
-    );
-    let mut devnet = Devnet::with_full_nodes_and(4, 1, &["--accounts", "50", "--epoch-blocks", "32"]);
+    let is_empty_enough = |space: Space| space.free_bytes > (space.total_bytes / 4).max(2 << 30);
+    let parent = [std::env::temp_dir(), "/dev/shm".into()]
+        .into_iter()
+        .find(|parent| Space::of(parent).is_ok_and(is_empty_enough))
+        .expect("nodes keep no blocks for a backup on a nearly full volume; set TMPDIR to an emptier file system");
+    let arguments = ["--full-nodes", "1", "--accounts", "50", "--epoch-blocks", "32"];
+    let mut devnet = Devnet::in_folder(tempfile::tempdir_in(parent).unwrap(), 4, &arguments);
     for (node, name) in NODES.into_iter().enumerate() {
         let mut configuration = devnet.configuration(node);
         (configuration.retention.archive, configuration.retention.blocks) = (false, 256);

@@ -41,11 +41,8 @@ fn a_validator_without_a_database_joins_at_a_snapshot_resumes_after_a_kill_and_v
     let payment = process::json(&[&transfer[..], &terms].concat()).to_string();
     let accepted = devnet.post(0, "/v1/transactions", &payment).unwrap();
     let id = serde_json::from_str::<serde_json::Value>(&accepted.1).unwrap()["id"].as_str().unwrap().to_owned();
-    let arguments = ["--count", "4000", "--rate", "100", "--accounts", "50", "--require-all"];
-    let load = devnet.load(1, &arguments).output().unwrap();
-    assert!(load.status.success(), "{}", String::from_utf8_lossy(&load.stderr));
     // Wait until the peers have pruned the first blocks.
-    let start = devnet.wait_height(0, 330);
+    let start = devnet.load_until_height(1, 330);
     wait("pruning", || (0..3).all(|node| !has_block(&devnet, node, 2)).then_some(()));
 
     devnet.kill(3);
@@ -102,9 +99,7 @@ fn a_validator_without_a_database_joins_at_a_snapshot_resumes_after_a_kill_and_v
     devnet.run(0);
     devnet.wait_height(0, now + 5);
     let from = first_height(&devnet, 3);
-    let arguments = ["--count", "1500", "--rate", "150", "--accounts", "50", "--require-all"];
-    let load = devnet.load(1, &arguments).output().unwrap();
-    assert!(load.status.success(), "{}", String::from_utf8_lossy(&load.stderr));
+    devnet.load_until_height(1, from + 140);
     devnet.wait_height(3, from + 140);
     devnet.kill(3);
     let (data, genesis) = (devnet.path("v3"), devnet.path("genesis.json"));

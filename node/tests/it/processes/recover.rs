@@ -271,10 +271,7 @@ fn owners_restart_a_chain_after_half_of_its_validators_are_destroyed() {
             assert_eq!(hash_at(&devnet, node, *height), *hash, "v{node} at {height}");
         }
     }
-    let load = devnet.load(4, &["--count", "8000", "--rate", "400", "--accounts", "50", "--require-all"]);
-    let output = { load }.output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let end = devnet.wait_height(0, (epoch + 1) * 32 + 5);
+    let end = devnet.load_until_height(4, (epoch + 1) * 32 + 16);
     let chain = devnet.json(0, &format!("/v1/blocks/{end}")).unwrap();
     assert!(chain["epoch"].as_u64().unwrap() > epoch, "{chain}");
 
