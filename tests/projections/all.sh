@@ -3,6 +3,8 @@
 # each test.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+# These tests can take most of an hour.
+export TEST_HANG_SECONDS=${TEST_HANG_SECONDS:-10800}
 features=(--features bizra-projections/all-stores)
 cargo build --release --locked --workspace --features bizra-projection/all-stores --bin bizra-node --bin bizra-projection
 tests/with.sh edge postgres pgbouncer kafka cassandra mongodb prometheus schemathesis browser -- \
