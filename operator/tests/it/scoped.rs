@@ -154,6 +154,11 @@ fn other_values(path: &str, schema: &Value, default: &Value, found: &mut Vec<Str
     let assignment = match (path, schema["type"].as_str()) {
         ("image.digest", _) => format!("=sha256:{}", "0".repeat(64)),
         ("imagePullSecrets", _) => "[0].name=other".to_owned(),
+        ("ownerSeedRecipients", _) => format!("[0]=age1{}", "q".repeat(58)),
+        ("backupVerifications", _) => format!(
+            "[0].name=other,{path}[0].url=s3://other,{path}[0].secretName=other,{path}[0].genesisHash={}",
+            "a".repeat(64)
+        ),
         ("admissionPolicy.actions", _) => "={Warn}".to_owned(),
         ("admissionPolicy.enabled", _) => "=false".to_owned(),
         _ if choice.is_some() => format!("={}", choice.unwrap()),
