@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
 # compiled.sh: runs the node's tests with RocksDB and the allocator compiled from source, as the Dockerfile does.
-# compiled.sh image [OPTION...]: builds the image's binary and runs the fault tests on it with these options.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 target=${CARGO_TARGET_DIR:-$root/target}/compiled
@@ -10,9 +9,4 @@ rm -rf "$target/source"
 mkdir -p "$target/source"
 (cd "$root" && git ls-files -z --cached --others --exclude-standard | xargs -0 cp --preserve=timestamps --parents --target-directory "$target/source")
 cd "$target/source"
-if [[ ${1:-} == image ]]; then
-    CARGO_TARGET_DIR=$target image/build.sh "$target/programs"
-    "$root/tests/faults/run.sh" "$target/programs/bizra-node" "${@:2}"
-else
-    cargo test --release --locked --package bizra-node --target-dir "$target"
-fi
+cargo test --release --locked --package bizra-node --target-dir "$target"

@@ -86,7 +86,7 @@ suite_all() {
     step e2e-ipv6 make e2e-ipv6
     step e2e-newest env BIZRA_CLUSTER_SOURCE=1 BIZRA_LOGS=1 tests/e2e/test.sh ordinary resilience::
 
-    step dockerfile make test-dockerfile
     step compiled-node tests/compiled.sh
-    step image-faults tests/compiled.sh image --kills 60 --cuts 25 --flips 40
+    step dockerfile make test-dockerfile
+    step image-faults tests/image/faults.sh "$bin/../from-source.tar" --kills 60 --cuts 25 --flips 40
 }

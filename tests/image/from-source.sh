@@ -8,6 +8,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . scripts/cached.sh
 archive=$1 toolchain=$2
 name=${BIZRA_IMAGE:-localhost/bizra:dev}
+# If this build fails, no test may pass with the previous image.
+rm -f "$archive"
 
 make_base() {
     local mirror
