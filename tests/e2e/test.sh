@@ -52,7 +52,7 @@ if [[ $cluster == embedded ]]; then
     # Tests call the cluster's own program, which does not know the cache.
     BIZRA_CLUSTER_DIR=${BIZRA_CLUSTER_DIR:-${BIZRA_CACHE:-$HOME/.cache/bizra}/cluster/run}
     export BIZRA_CLUSTER_BIN BIZRA_CLUSTER_DIR PATH=$PATH:$BIZRA_CLUSTER_BIN
-    tests/e2e/gateway-image.sh
+    [[ $mode != all || ${*:-${modules[*]}} != *gateway* ]] || tests/e2e/gateway-image.sh
     # The scenarios signal the cluster's processes and change its volumes and links.
     tools=(postgres kafka) as_root=(--as-root)
 fi

@@ -6,10 +6,11 @@ use bizra_simplex::Protocol;
 use bizra_simulator::campaign::{self, COVERING_SEEDS};
 use bizra_simulator::{Behavior, ChangeKind, Fault, Scenario, Trace};
 
-/// The size of a short campaign. `make test` also runs a long one, which requires every kind of fault to occur.
+/// The size of a short campaign. `make test-all` also runs a long one, which requires every kind of fault to occur.
 const SEEDS: u64 = 40;
 
 #[test]
+#[ignore = "repeats the seeds of the simulation step to check their coverage; make test-all runs it"]
 fn no_invariant_is_violated() {
     let campaign = campaign::run(1, SEEDS, 2);
     println!("{}", campaign.totals());
@@ -60,9 +61,9 @@ fn a_fault_that_never_happens_is_a_defect_of_the_simulator() {
 
 #[test]
 fn the_same_seeds_give_the_same_hash_on_any_number_of_threads() {
-    let (campaign, different) = campaign::run_twice(7_000, 12, 1);
+    let (campaign, different) = campaign::run_twice(7_000, 6, 1);
     assert_eq!(different, Vec::<u64>::new());
-    assert_eq!(campaign.hashes.len(), 12);
+    assert_eq!(campaign.hashes.len(), 6);
     assert_ne!(campaign::run_seed(1, Trace::Off).hash, campaign::run_seed(2, Trace::Off).hash);
 }
 

@@ -87,34 +87,47 @@ fn with_outage(outage: Outage, image: Image) -> Bounds {
     Bounds { outage: Some(outage), ..bounds(EQUAL, &[image], &[], FaultBudget { edits: 1, ..NO_FAULTS }) }
 }
 
+/// Explores all interleavings within the bounds. The time limit only detects a hang.
+fn assert_always_holds(bounds: Bounds) {
+    let summary = assert_holds(bounds, 2, Duration::from_mins(20));
+    assert!(summary.is_complete, "{summary:?}");
+}
+
 #[test]
-fn no_interleaving_violates_a_property() {
-    use Image::{Broken, Second, Stuck};
-    let all = vec![
-        // An operator is paused, or two lead, while a node fails during a rollout.
-        bounds(EQUAL, &[Second], &[0], FaultBudget { edits: 1, faults: 1, pauses: 1, ..NO_FAULTS }),
-        bounds(
-            UNEQUAL,
-            &[Second],
-            &[3],
-            FaultBudget { edits: 1, faults: 1, pauses: 1, permit_removals: 1, ..NO_FAULTS },
-        ),
-        // A user deletes a pod or a BizraNode, and removes the permit.
-        bounds(EQUAL, &[Second], &[0], FaultBudget { edits: 1, deletions: 1, permit_removals: 1, ..NO_FAULTS }),
-        // The image is changed to broken ones, and a node misses its deadline.
-        bounds(EQUAL, &[Second, Broken], &[], FaultBudget { edits: 2, delays: 1, ..NO_FAULTS }),
-        bounds(EQUAL, &[Stuck], &[0], FaultBudget { edits: 1, permit_removals: 1, pauses: 1, delays: 1, ..NO_FAULTS }),
-    ];
-    for bounds in all {
-        // The limit is many times the usual duration.
-        let summary = assert_holds(bounds, 1, Duration::from_mins(20));
-        assert!(summary.is_complete, "{summary:?}");
-    }
+fn a_paused_operator_and_a_failing_node_violate_no_property() {
+    let budget = FaultBudget { edits: 1, faults: 1, pauses: 1, ..NO_FAULTS };
+    assert_always_holds(bounds(EQUAL, &[Image::Second], &[0], budget));
+}
+
+#[test]
+fn unequal_powers_and_a_removed_permit_violate_no_property() {
+    let budget = FaultBudget { edits: 1, faults: 1, pauses: 1, permit_removals: 1, ..NO_FAULTS };
+    assert_always_holds(bounds(UNEQUAL, &[Image::Second], &[3], budget));
+}
+
+#[test]
+#[ignore = "explores a large model; make test-all runs it"]
+fn a_deletion_and_a_removed_permit_violate_no_property() {
+    let budget = FaultBudget { edits: 1, deletions: 1, permit_removals: 1, ..NO_FAULTS };
+    assert_always_holds(bounds(EQUAL, &[Image::Second], &[0], budget));
+}
+
+#[test]
+#[ignore = "explores a large model; make test-all runs it"]
+fn a_broken_image_and_a_missed_deadline_violate_no_property() {
+    let budget = FaultBudget { edits: 2, delays: 1, ..NO_FAULTS };
+    assert_always_holds(bounds(EQUAL, &[Image::Second, Image::Broken], &[], budget));
+}
+
+#[test]
+fn a_stuck_image_and_a_paused_operator_violate_no_property() {
+    let budget = FaultBudget { edits: 1, permit_removals: 1, pauses: 1, delays: 1, ..NO_FAULTS };
+    assert_always_holds(bounds(EQUAL, &[Image::Stuck], &[0], budget));
 }
 
 #[test]
 #[ignore = "explores eight models for SECONDS_EACH seconds each; make test-all runs it"]
-fn no_order_of_steps_breaks_a_promise_within_wider_bounds() {
+fn no_interleaving_violates_a_property_within_wider_bounds() {
     use Image::{Broken, First, Second, Stuck};
     let seconds = std::env::var("SECONDS_EACH").ok().and_then(|seconds| seconds.parse().ok()).unwrap_or(120);
     let every = &[0, 1, 2, 3];
@@ -182,9 +195,8 @@ fn without_a_disruption_budget_a_paused_leader_uses_a_second_permit() {
 #[test]
 #[ignore = "explores two large models; make test-all runs it"]
 fn an_outage_at_any_point_of_a_rollout_violates_no_property() {
-    for bounds in [with_outage(Outage::Crash, Image::Second), with_outage(Outage::Wake, Image::Broken)] {
-        assert!(assert_holds(bounds, 1, Duration::from_mins(20)).is_complete);
-    }
+    assert_always_holds(with_outage(Outage::Crash, Image::Second));
+    assert_always_holds(with_outage(Outage::Wake, Image::Broken));
 }
 
 #[test]

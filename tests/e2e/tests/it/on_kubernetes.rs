@@ -204,6 +204,7 @@ async fn wait_for_pool(scenario: &Scenario, replicas: i32) -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "needs another network; make test-all runs it"]
 async fn a_pool_of_full_nodes_accepts_payments_is_scaled_by_kubectl_and_keeps_its_volumes() -> Outcome {
     let scenario = Scenario::start("pool").await?;
     let mut network = small_network("pool-1")?;

@@ -80,6 +80,7 @@ where
 }
 
 #[tokio::test]
+#[ignore = "needs another network; make test-all runs it"]
 async fn a_network_runs_with_mesh_sidecars_and_a_readiness_gate() -> Outcome {
     let scenario = Scenario::start("mesh").await?;
     let policies: Api<MutatingAdmissionPolicy> = Api::all(scenario.client.clone());
