@@ -68,6 +68,8 @@ bugs! {
     PowerlessCounted = "powerless_counted",
     /// Only a Validator's status records which node serves it.
     VolumesUnread = "volumes_unread",
+    /// The volume of a lost replacement is retired while its key can still get power.
+    RetiredEarly = "retired_early",
     /// An object without a controller is never adopted.
     OrphansRefused = "orphans_refused",
 }

@@ -56,7 +56,7 @@ pub const REPAIR: &str = "bizra.io/repair";
 pub const REPLACES: &str = "bizra.io/replaces";
 /// Annotation of a PVC: the Validator that it serves or served.
 pub const VALIDATOR: &str = "bizra.io/validator";
-/// Annotation of a PVC: what it is to that Validator. One of `current`, `replacement` and `retired`.
+/// Annotation of a PVC: what it is to that Validator. One of `current`, `replacement`, `abandoned` and `retired`.
 pub const VOLUME_ROLE: &str = "bizra.io/volume-role";
 /// Annotation of a PVC: the time of the last automatic expansion.
 pub const GROWN_AT: &str = "bizra.io/grown-at";

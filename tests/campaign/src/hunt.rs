@@ -42,6 +42,7 @@ fn plans_for(bug: Bug) -> &'static [&'static str] {
         | Bug::SlowStartUpdated
         | Bug::PowerlessCounted
         | Bug::VolumesUnread
+        | Bug::RetiredEarly
         | Bug::OrphansRefused => &[],
     }
 }

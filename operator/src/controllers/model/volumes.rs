@@ -36,7 +36,7 @@ use crate::{
     planted::{self, Bug},
     probe::ReportedStatus,
     resources::{labels, names},
-    runtime::Write,
+    runtime::{Write, named},
 };
 
 /// The original node and its replacements. Each has its own volume and key.
@@ -75,12 +75,14 @@ struct Node {
     role: Option<Role>,
 }
 
+/// `status.node` and `status.replacement`.
+type Assignment = (Option<usize>, Option<usize>);
+
 /// Nodes and keys are indexes into [`NAMES`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct State {
     nodes: [Node; NAMES.len()],
-    /// `status.node` and `status.replacement`.
-    status: (Option<usize>, Option<usize>),
+    status: Assignment,
     registered: usize,
     /// The key in the latest computed set, and the one that votes.
     next: usize,
@@ -117,6 +119,7 @@ struct Lifecycle {
     keys: Vec<[u8; 32]>,
     steps: Memoized<(State, bool), State>,
     network_plans: Memoized<([Node; NAMES.len()], usize), (Option<i32>, bool)>,
+    successors: Memoized<(Assignment, usize, Object), bool>,
 }
 
 fn slot(name: &str) -> usize {
@@ -147,6 +150,7 @@ impl Lifecycle {
             keys: reports.iter().map(|report| decode_hex(&report.public_key).unwrap()).collect(),
             steps: Memoized::new(),
             network_plans: Memoized::new(),
+            successors: Memoized::new(),
         }
     }
 
@@ -286,6 +290,13 @@ impl Lifecycle {
         (least, owns)
     }
 
+    fn has_successor(&self, state: &State, index: usize) -> bool {
+        self.successors.get_or_compute((state.status, index, state.nodes[index].object), |_| {
+            let nodes = self.objects(state).nodes;
+            named(&nodes, NAMES[index]).and_then(|node| replacement::successor(&self.validator(state), node)).is_some()
+        })
+    }
+
     fn perform(&self, mut state: State, action: Action) -> Option<State> {
         match action {
             Action::Validator(writes_status) if state.nodes[0].object != Object::Absent => {
@@ -319,9 +330,7 @@ impl Lifecycle {
                 }
             }
             Action::Node(index) => {
-                // As `replacement::successor` decides it.
-                let (present, replacement) = state.status;
-                let is_replaced = present.is_some_and(|present| present != index) && replacement != Some(index);
+                let is_replaced = self.has_successor(&state, index);
                 let node = Some(&mut state.nodes[index]).filter(|node| node.object != Object::Absent)?;
                 match node.phase {
                     _ if is_replaced => node.phase = Phase::Replaced,
@@ -344,7 +353,8 @@ impl Lifecycle {
                 state.restores_left = state.restores_left.checked_sub(1)?;
                 // A replacement that was itself abandoned is not started again, so the quorum must not depend on it.
                 let in_use = [Some(state.status.0.unwrap_or(0)), state.status.1].contains(&Some(state.voting));
-                state.is_halted = in_use && state.nodes[state.voting].role != Some(Role::Retired);
+                state.is_halted =
+                    in_use && !matches!(state.nodes[state.voting].role, Some(Role::Retired | Role::Abandoned));
                 (state.status, state.budget) = ((None, None), None);
                 for node in state.nodes.iter_mut().filter(|node| node.object != Object::Absent) {
                     (node.object, node.phase) = (object, Phase::Uncertified);
@@ -432,6 +442,7 @@ fn a_validator_survives_a_lost_host_and_a_restore_in_any_order() {
 #[ignore = "explores many more states; make test-all runs it"]
 fn a_validator_survives_two_lost_hosts_and_a_restore_in_any_order() {
     assert_eq!(check(None, 2, None), []);
+    assert!(check(Some(Bug::RetiredEarly), 2, Some(BUDGET)).iter().any(|(name, _)| *name == BUDGET));
 }
 
 #[test]

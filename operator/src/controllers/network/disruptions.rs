@@ -64,7 +64,7 @@ fn selected(network: &Network, observed: &Observed, own: &[String]) -> BTreeSet<
                 && pod::label(&pod.metadata, labels::COMPONENT) == Some(Component::Validator.label())
         })
     };
-    let mut selected: BTreeSet<String> = own.iter().cloned().chain(recorded_replacements(observed, own)).collect();
+    let mut selected: BTreeSet<String> = own.iter().cloned().collect();
     for node in observed.nodes.iter().filter(|node| node.spec.network_ref.name == network.name_any()) {
         let validates = quorum::has_power(node) || pod::annotation(&node.metadata, labels::REPLACES).is_some();
         if has_labeled_pod(node) || (validates && !quorum::is_replaced(node)) {
@@ -73,17 +73,18 @@ fn selected(network: &Network, observed: &Observed, own: &[String]) -> BTreeSet<
             selected.remove(&node.name_any());
         }
     }
+    selected.extend(recorded_replacements(observed, own));
     selected
 }
 
-/// The replacements that the PVCs record. Their keys may get power before their `BizraNode`s are recreated.
+/// The replacements that the PVCs record, including abandoned ones. Their keys may get power while they have no pod.
 fn recorded_replacements<'a>(observed: &'a Observed, own: &'a [String]) -> impl Iterator<Item = String> + 'a {
     observed.claims.iter().filter_map(|claim| {
         let node = names::node_of_claim(claim.metadata.name.as_deref()?)?;
-        let is_in_use = pod::annotation(&claim.metadata, labels::VOLUME_ROLE)? != Role::Retired.name();
+        let may_get_power = pod::annotation(&claim.metadata, labels::VOLUME_ROLE)? != Role::Retired.name();
         let pending = own.iter().filter(|name| named(&observed.validators, name).is_none());
         let mut originals = observed.validators.iter().map(|validator| &validator.spec.node_ref.name).chain(pending);
-        (is_in_use && originals.any(|original| names::is_replacement(original, node))).then(|| node.to_owned())
+        (may_get_power && originals.any(|original| names::is_replacement(original, node))).then(|| node.to_owned())
     })
 }
 

@@ -116,13 +116,13 @@ fn plan_replacement(validator: &Validator, observed: &Observed, plan: &mut Plan)
         plan.waiting = Some(Reason { code: reason.code, message: reason.message + &next });
         plan.is_done = false;
     }
-    // A retired replacement is adopted too, so that it is deleted.
+    // A discarded replacement is adopted too, so that it is deleted.
     let volumes = Volumes::read(validator, observed);
     let adoption = observed.related.nodes.iter().find_map(|node| {
         let name = node.name_any();
-        let is_retired = name != validator.spec.node_ref.name && volumes.is_retired(&name);
+        let is_discarded = name != validator.spec.node_ref.name && volumes.is_discarded(&name);
         let identity = labels::of_node(&validator.spec.network_ref.name, &name);
-        adoption(node, validator, &identity).filter(|_| is_retired || named(&plan.assignment.wanted, &name).is_some())
+        adoption(node, validator, &identity).filter(|_| is_discarded || named(&plan.assignment.wanted, &name).is_some())
     });
     if let Some((write, event)) = adoption {
         plan.step = Some(Step::Write(Box::new(write), Some(event)));

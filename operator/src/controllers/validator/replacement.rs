@@ -18,7 +18,9 @@ use kube::ResourceExt as _;
 
 use super::{keys, observe::Observed, saga, volumes::Volumes};
 use crate::{
-    api::{Activity, BizraNode, BizraNodeSpec, Reconciliation, Signing, Validator, ValidatorStatus, condition},
+    api::{
+        Activity, BizraNode, BizraNodeSpec, Reconciliation, SagaStep, Signing, Validator, ValidatorStatus, condition,
+    },
     domain::{
         conditions::{Reason, find, is_true},
         hosts,
@@ -249,6 +251,16 @@ pub fn is_key_registered(observed: &Observed) -> bool {
     hex::encode(&view.validator.consensus_key) == polled.public_key
 }
 
+/// True if no key except the registered one has power or can still get it: no rotation is pending, and the validator
+/// sets that may be active list no other key of the owner.
+pub fn has_one_key(validator: &Validator, observed: &Observed) -> bool {
+    let (Some(owner), Some(Ok(view))) = (observed.address(validator), &observed.view) else { return false };
+    let pending = status_of(validator).and_then(|status| status.transaction.as_ref());
+    let mut members = view.set.members.iter().chain(&view.before.members);
+    pending.is_none_or(|pending| pending.step != SagaStep::RotateConsensusKey)
+        && members.all(|member| member.owner != owner.0 || member.consensus_key == view.validator.consensus_key)
+}
+
 /// Why the validator must not rotate yet: a node that this cluster does not know still runs with the registered key.
 /// Two clusters with the same owners' seed would otherwise take the validator from each other forever.
 pub fn key_in_use(observed: &Observed) -> Option<Reason> {
@@ -271,7 +283,8 @@ pub fn retired(validator: &Validator, observed: &Observed) -> Option<Reason> {
     let chain = &observed.view.as_ref()?.as_ref().ok()?.validator;
     let is_active = chain.status == saga::ACTIVE && chain.node_name == validator.spec.node_ref.name;
     let key = decode_hex(&observed.reported.status()?.public_key)?;
-    let was_used = observed.related.genesis_keys.contains(&key) || Volumes::read(validator, observed).is_retired(node);
+    let was_used =
+        observed.related.genesis_keys.contains(&key) || Volumes::read(validator, observed).may_be_superseded(node);
     let message =
         format!("BizraNode {node} has a retired key and no PVC holds the registered one; it needs a replacement");
     let is_retired = is_active && was_used && chain.consensus_key != key;
@@ -304,8 +317,9 @@ fn lost(validator: &Validator, observed: &Observed, node: &str) -> Option<Reason
 fn free_name(validator: &Validator, observed: &Observed) -> Option<String> {
     let related = &observed.related;
     let lost = target_node(validator);
+    let volumes = Volumes::read(validator, observed);
     (1..=REPLACEMENTS_MAX).map(|number| names::replacement(&validator.spec.node_ref.name, number)).find(|name| {
-        if name == lost || name == present(validator) {
+        if name == lost || name == present(validator) || volumes.is_discarded(name) {
             return false;
         }
         if let Some(node) = named(&related.nodes, name) {

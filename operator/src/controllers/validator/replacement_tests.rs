@@ -127,6 +127,10 @@ fn a_name_with_a_former_key_on_its_volume_is_not_used_again() {
     claim.metadata.name = Some(names::claim("demo-v0-r1"));
     observed.related.claims.push(with_role(claim, Role::Retired));
     assert_eq!(plan(&fresh, &observed).assignment.replacement.as_deref(), Some("demo-v0-r2"));
+    // The name stays taken if the host of an abandoned replacement returns.
+    observed.related.nodes.push(build(&fresh, &observed.related, "demo-v0-r1").unwrap());
+    observed.related.claims[0] = with_role(observed.related.claims[0].clone(), Role::Abandoned);
+    assert_eq!(plan(&fresh, &observed).assignment.replacement.as_deref(), Some("demo-v0-r2"));
     // A replacement that an operator created but failed to record is reused.
     let mut unrecorded = later(self::observed(), 300);
     unrecorded.related.nodes.push(created(&plan(&fresh, &unrecorded)));
@@ -267,6 +271,43 @@ fn a_validator_gets_a_new_node_instead_of_rotating_to_a_retired_key() {
         observed.network.as_mut().unwrap().status = None;
         assert_eq!(step(&plan(&validator(&json!({})), &observed)), "None", "there is no quorum");
     }
+}
+
+#[test]
+fn a_validator_that_is_not_in_the_genesis_does_not_rotate_back_from_an_abandoned_replacement() {
+    let mut observed = halted(&[("demo-v0", Some(Role::Current)), ("demo-v0-r1", Some(Role::Abandoned))]);
+    (observed.view, observed.reported) = (self::observed().view, reporting(OLD));
+    observed.related.genesis_keys.clear();
+    plans::view(&mut observed).validator.consensus_key = NEW.to_vec();
+    assert_eq!(step(&plan(&validator(&json!({})), &observed)), "apply BizraNode default/demo-v0-r2");
+}
+
+#[test]
+fn the_volume_of_a_lost_replacement_is_retired_only_when_its_key_cannot_get_power() {
+    let next_role = |role: Role, status: Value, [set, before]: [[u8; 32]; 2]| {
+        let mut observed = halted(&[("demo-v0-r1", Some(role)), ("demo-v0-r2", Some(Role::Current))]);
+        (observed.view, observed.reported) = (self::observed().view, reporting(NEW));
+        let view = plans::view(&mut observed);
+        view.validator.consensus_key = NEW.to_vec();
+        (view.set.members, view.before.members) = (vec![member(set)], vec![member(before)]);
+        let Step::Write(write, _) = plan(&validator(&status), &observed).step? else { return None };
+        let Write::Merge { patch, .. } = *write else { return None };
+        patch["metadata"]["annotations"][labels::VOLUME_ROLE].as_str().map(str::to_owned)
+    };
+    let moving = json!({"node": "demo-v0-r2", "replacement": "demo-v0-r3"});
+    assert_eq!(next_role(Role::Replacement, moving, [OLD, OLD]).as_deref(), Some("abandoned"));
+    let moved = json!({"node": "demo-v0-r2"});
+    assert_eq!(next_role(Role::Abandoned, moved.clone(), [OLD, NEW]), None);
+    assert_eq!(next_role(Role::Abandoned, moved.clone(), [NEW, OLD]), None);
+    assert_eq!(next_role(Role::Abandoned, moved, [NEW, NEW]).as_deref(), Some("retired"));
+}
+
+#[test]
+fn two_volumes_are_never_recorded_as_the_replacement() {
+    // After a restore, the newer one would be chosen, although the older one has the voting power.
+    let volumes = [("demo-v0", Some(Role::Retired)), ("demo-v0-r1", Some(Role::Replacement)), ("demo-v0-r2", None)];
+    let lost_again = validator(&json!({"node": "demo-v0-r1", "replacement": "demo-v0-r2"}));
+    assert_eq!(step(&plan(&lost_again, &halted(&volumes))), "patch PersistentVolumeClaim default/demo-v0-r1-data");
 }
 
 #[test]

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::{
     observe::Observed,
-    replacement::{NodeAssignment, is_key_registered, present, target_node},
+    replacement::{NodeAssignment, has_one_key, is_key_registered, present, target_node},
 };
 use crate::{
     api::Validator,
@@ -19,27 +19,32 @@ use crate::{
     runtime::{Write, named},
 };
 
-/// What a volume is to its Validator.
+/// What a volume is to its Validator. Roles are written in this order, so that a volume gives up its role before another
+/// takes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
     /// Another volume has taken over. The validator never rotates back to this volume's key.
     Retired,
-    /// Its node is taking over.
-    Replacement,
+    /// Its node was lost while it was taking over. The validator never rotates to its key again, but an earlier
+    /// rotation may still give that key power. The volume is retired once the chain rules this out.
+    Abandoned,
     /// Its node validates.
     Current,
+    /// Its node is taking over.
+    Replacement,
 }
 
 impl Role {
     /// Every role.
-    pub const ALL: [Self; 3] = [Self::Retired, Self::Replacement, Self::Current];
+    pub const ALL: [Self; 4] = [Self::Retired, Self::Abandoned, Self::Current, Self::Replacement];
 
     /// The value of the annotation.
     pub fn name(self) -> &'static str {
         match self {
             Self::Retired => "retired",
-            Self::Replacement => "replacement",
+            Self::Abandoned => "abandoned",
             Self::Current => "current",
+            Self::Replacement => "replacement",
         }
     }
 }
@@ -52,12 +57,20 @@ struct Volume<'a> {
     role: Option<Role>,
 }
 
+impl Volume<'_> {
+    fn is_discarded(&self) -> bool {
+        matches!(self.role, Some(Role::Retired | Role::Abandoned))
+    }
+}
+
 /// The volumes of a validator, without those that serve another Validator.
 pub struct Volumes<'a> {
     validator: &'a Validator,
     all: Vec<Volume<'a>>,
     /// True if no replacement is in progress, and the chain has registered the key of the current node.
     is_confirmed: bool,
+    /// True if, in addition, no other key of the validator has power or can still get it.
+    is_settled: bool,
 }
 
 impl<'a> Volumes<'a> {
@@ -76,12 +89,20 @@ impl<'a> Volumes<'a> {
             is_read.then_some(Volume { claim, node, role })
         };
         let is_confirmed = present(validator) == target_node(validator) && is_key_registered(observed);
-        Self { validator, all: observed.related.claims.iter().filter_map(volume).collect(), is_confirmed }
+        let is_settled = is_confirmed && has_one_key(validator, observed);
+        Self { validator, all: observed.related.claims.iter().filter_map(volume).collect(), is_confirmed, is_settled }
     }
 
-    /// True if another volume has taken over from this node's.
-    pub fn is_retired(&self, node: &str) -> bool {
-        self.all.iter().any(|volume| volume.node == node && volume.role == Some(Role::Retired))
+    /// True if this node's volume is retired or abandoned.
+    pub fn is_discarded(&self, node: &str) -> bool {
+        self.all.iter().any(|volume| volume.node == node && volume.is_discarded())
+    }
+
+    /// True if a rotation away from this node's key may have been submitted: its volume is discarded, or it is still
+    /// the current one because its replacement was abandoned.
+    pub fn may_be_superseded(&self, node: &str) -> bool {
+        let is_current = self.all.iter().any(|volume| volume.node == node && volume.role == Some(Role::Current));
+        self.is_discarded(node) || (is_current && self.all.iter().any(|volume| volume.role == Some(Role::Abandoned)))
     }
 
     /// The newest replacement volume with this role.
@@ -94,7 +115,7 @@ impl<'a> Volumes<'a> {
     /// Completes the current node and the replacement that the status names, and corrects an outdated status. A volume
     /// without a record is only taken as a replacement, so it runs beside the original until the chain confirms its key.
     pub fn complete(&self, node: Option<&'a str>, replacement: Option<&'a str>) -> (Option<&'a str>, Option<&'a str>) {
-        let in_use = |name: &&str| !self.is_retired(name);
+        let in_use = |name: &&str| !self.is_discarded(name);
         let node = node.filter(in_use).or_else(|| self.newest(Some(Role::Current))).or(node);
         let is_other = |name: &&str| Some(*name) != node;
         let recorded = || self.newest(Some(Role::Replacement)).filter(is_other);
@@ -102,15 +123,19 @@ impl<'a> Volumes<'a> {
         (node, replacement.filter(in_use).filter(is_other).or_else(recorded).or_else(unrecorded))
     }
 
-    /// The next write that brings the record in line with the assignment. Volumes are retired first, so that no two
-    /// ever have the same role.
+    /// The next write that brings the record in line with the assignment.
     pub fn next_write(&self, assignment: &NodeAssignment) -> Option<Write> {
         let current = assignment.node.as_ref().unwrap_or(&self.validator.spec.node_ref.name);
         let wanted = |volume: &Volume<'_>| {
             if volume.node == current {
-                (volume.role != Some(Role::Retired) || self.is_confirmed).then_some(Role::Current)
+                (!volume.is_discarded() || self.is_confirmed).then_some(Role::Current)
             } else if Some(volume.node) == assignment.replacement.as_deref() {
                 Some(Role::Replacement)
+            } else if matches!(volume.role, Some(Role::Replacement | Role::Abandoned))
+                && !self.is_settled
+                && !planted::is(Bug::RetiredEarly)
+            {
+                Some(Role::Abandoned)
             } else {
                 (volume.role.is_some() || assignment.node.is_some() || self.is_confirmed).then_some(Role::Retired)
             }
