@@ -3,7 +3,10 @@
 
 use std::time::{Duration, Instant};
 
-use bizra_operator::api::{BizraNode, Network};
+use bizra_operator::{
+    api::{BizraNode, Network},
+    domain::conditions::find,
+};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     ResourceExt as _,
@@ -224,12 +227,18 @@ impl Scenario {
         Ok(self.pod(validator).await?.uid().unwrap_or_default())
     }
 
-    /// Waits until a `BizraNode` exists and one of its conditions has this reason.
-    pub async fn wait_node_reason(&self, node: &str, reason: &str, seconds: u64) -> Result<(), ScenarioError> {
+    /// Waits until a `BizraNode` exists and its condition of this type has this reason.
+    pub async fn wait_node_reason(
+        &self,
+        node: &str,
+        type_: &str,
+        reason: &str,
+        seconds: u64,
+    ) -> Result<(), ScenarioError> {
         self.wait(&format!("{node} reports {reason}"), seconds, || async {
             let node = self.api::<BizraNode>().get_opt(node).await?;
             let conditions = node.and_then(|node| node.status).unwrap_or_default().conditions;
-            let has_reason = conditions.iter().any(|condition| condition.reason == reason);
+            let has_reason = find(&conditions, type_).is_some_and(|condition| condition.reason == reason);
             Ok(if has_reason { Ok(()) } else { Err(format!("{conditions:?}")) })
         })
         .await

@@ -76,7 +76,7 @@ async fn a_validator_with_a_crash_loop_or_a_hung_process_is_healed() -> Outcome 
             .await?;
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
-    testbed.scenario.wait_node_reason("demo-v2", "CrashLoop", 30).await?;
+    testbed.scenario.wait_node_reason("demo-v2", condition::DEGRADED, "CrashLoop", 30).await?;
     testbed.recovers(&before, ExpectedProcess::New, REPAIR_SECONDS).await?;
     assert_eq!(testbed.scenario.pod_uid("demo-v2").await?, uid, "a new pod would not help");
     testbed.end("process killed three times").await?;

@@ -17,7 +17,7 @@ async fn a_full_node_whose_certificate_is_late_waits_without_a_restart() -> Resu
     scenario.apply(&network).await?;
     scenario.wait_condition("demo", condition::PAUSED, "Paused", 60).await?;
     scenario.apply_readers(json!({"replicas": 1})).await?;
-    scenario.wait_node_reason("readers-0", "WaitingForGenesis", 120).await?;
+    scenario.wait_node_reason("readers-0", condition::READY, "WaitingForGenesis", 120).await?;
     let waiting = scenario.pod("readers-0").await?;
     assert_eq!(waiting.spec.unwrap().init_containers.unwrap().len(), 1);
 
