@@ -52,12 +52,16 @@ if [[ $cluster == embedded ]]; then
     # Tests call the cluster's own program, which does not know the cache.
     BIZRA_CLUSTER_DIR=${BIZRA_CLUSTER_DIR:-${BIZRA_CACHE:-$HOME/.cache/bizra}/cluster/run}
     export BIZRA_CLUSTER_BIN BIZRA_CLUSTER_DIR PATH=$PATH:$BIZRA_CLUSTER_BIN
-    [[ $mode != all || ${*:-${modules[*]}} != *gateway* ]] || tests/e2e/gateway-image.sh
     # The scenarios signal the cluster's processes and change its volumes and links.
     tools=(postgres kafka) as_root=(--as-root)
 fi
-if [[ $mode == all && ${*:-${modules[*]}} == *rollback* ]]; then
-    scripts/step.sh build-released-image tests/e2e/released-image.sh 072e8a8
+filters=("$@")
+[[ $# -gt 0 ]] || filters=("${modules[@]/%/::}")
+# The scenarios run as root and must not compile anything, so their images are loaded here.
+if [[ $mode == all && $cluster == embedded ]]; then
+    selected=$(tests/cargo-test.sh --test e2e -- --list "${filters[@]}")
+    ! grep -q '^gateway::' <<<"$selected" || tests/e2e/gateway-image.sh
+    ! grep -q '^rollback::' <<<"$selected" || scripts/step.sh build-released-image tests/e2e/released-image.sh 072e8a8
 fi
 [[ $mode != alerts ]] || tools+=(alertmanager prometheus-kubernetes)
 
@@ -86,8 +90,6 @@ export TEST_HANG_SECONDS=${TEST_HANG_SECONDS:-21600}
 run_scenarios() {
     tests/with.sh ${tools[@]+"${tools[@]}"} -- tests/cargo-test.sh ${as_root[@]+"${as_root[@]}"} --test e2e -- --test-threads "$@" || status=$?
 }
-filters=("$@")
-[[ $# -gt 0 ]] || filters=("${modules[@]/%/::}")
 if [[ $mode == ordinary && $# -eq 0 ]]; then
     # Of the scenarios that are not ignored, only `resilience` disturbs hosts. The others mostly wait, each in its own namespace.
     run_scenarios 4 "${filters[@]}" --skip resilience::
