@@ -117,6 +117,9 @@ tools() {
             stops_builds "Rust ${version:-of an unknown version} is older than $wanted" \
                 "install Rust with https://rustup.rs, which selects the required version automatically"
         fi
+    elif [[ ${RUSTUP_AUTO_INSTALL:-} == 0 ]] || grep -qs '^auto_install = "disable"' "${RUSTUP_HOME:-$HOME/.rustup}/settings.toml"; then
+        (cd "$root" && RUSTUP_AUTO_INSTALL=0 cargo --version) >/dev/null 2>&1 ||
+            stops_builds "Rust $wanted is not installed, and rustup's automatic installation is disabled" "in $root, run: rustup toolchain install"
     fi
     if has protoc; then
         version=$(protoc --version 2>/dev/null | awk '{print $2}')

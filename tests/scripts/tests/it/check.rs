@@ -64,6 +64,19 @@ fn outdated_tools_are_reported() {
 }
 
 #[test]
+fn a_toolchain_that_rustup_may_not_install_is_reported() {
+    let machine = Machine::complete().unwrap();
+    check(&machine, "RUSTUP_AUTO_INSTALL=0 scripts/check.sh devnet", true);
+    machine.install("cargo", "exit 1").unwrap();
+    check(&machine, "scripts/check.sh devnet", true);
+    std::fs::write(machine.checkout().join("settings.toml"), "auto_install = \"disable\"\n").unwrap();
+    for setting in ["RUSTUP_AUTO_INSTALL=0", "RUSTUP_HOME=."] {
+        let output = check(&machine, &format!("{setting} scripts/check.sh devnet"), false);
+        assert_reports(&output, "automatic installation is disabled", "rustup toolchain install");
+    }
+}
+
+#[test]
 fn the_shells_kubeconfig_is_reported_and_not_used() {
     let output = check(&Machine::complete().unwrap(), "KUBECONFIG=/home/me/production make check", true);
     assert_reports(
