@@ -10,8 +10,8 @@ use std::path::Path;
 
 use super::{Database, StorageError, cannot};
 
-const BLOCK_BYTES: usize = 32 * 1024;
-const HEADER_BYTES: usize = 7;
+pub(super) const BLOCK_BYTES: usize = 32 * 1024;
+pub(super) const HEADER_BYTES: usize = 7;
 /// Prefix of the file name in CURRENT.
 const MANIFEST_PREFIX: &str = "MANIFEST-";
 
@@ -48,7 +48,7 @@ fn masked_crc(parts: [&[u8]; 2]) -> u32 {
 }
 
 /// Counts the records of a log. The error is the offset of the first byte that is not part of a valid record.
-fn check_log(bytes: &[u8]) -> Result<u64, usize> {
+pub(super) fn check_log(bytes: &[u8]) -> Result<u64, usize> {
     let mut records = 0;
     for (number, block) in bytes.chunks(BLOCK_BYTES).enumerate() {
         let mut offset = 0;

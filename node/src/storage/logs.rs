@@ -15,11 +15,11 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use rocksdb::Options;
+use rocksdb::{DBRecoveryMode, Options};
 
-use super::{RECOVERY, StorageError, cannot, failed};
+use super::{RECOVERY, StorageError, cannot, failed, torn};
 
 const BLOCK_BYTES: u64 = 32 * 1024;
 const HEADER_BYTES: u64 = 7;
@@ -34,29 +34,31 @@ const RECYCLED: [u8; 6] = [5, 6, 7, 8, 11, 131];
 /// log records the number, size and last sequence number of its predecessor, and a difference is corruption. Earlier
 /// releases ignore that record. `track_and_verify_wals_in_manifest` would not help, because it covers only synced logs.
 pub(super) fn options(directory: &Path) -> Result<Options, StorageError> {
+    let logs = check(directory)?;
     // That option rejects a database without a log, which is also the result of a crash during its creation.
-    let is_unfinished = !check(directory)? && directory.join("CURRENT").exists();
+    let is_unfinished = logs.is_empty() && directory.join("CURRENT").exists();
     let tracking = format!("track_and_verify_wals={}", !is_unfinished);
     let mut options = Options::default().get_options_from_string(tracking).map_err(failed)?;
-    options.set_wal_recovery_mode(RECOVERY);
+    // `PointInTime` discards everything from the first invalid record on, which is then known to be the torn write.
+    let is_torn = torn::is_end_torn(&logs).map_err(cannot("read", directory))?;
+    options.set_wal_recovery_mode(if is_torn { DBRecoveryMode::PointInTime } else { RECOVERY });
     Ok(options)
 }
 
 /// Rejects a database that has a recycled record type or has lost its write-ahead log. Reads only record headers.
-/// Returns true if there is a log.
-fn check(directory: &Path) -> Result<bool, StorageError> {
+/// Returns the write-ahead logs, oldest first.
+fn check(directory: &Path) -> Result<Vec<PathBuf>, StorageError> {
     let failed = |error| cannot("read", directory)(error);
     let entries = match std::fs::read_dir(directory) {
         // A new database.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries.map_err(failed)?,
     };
-    let (mut was_open, mut has_log) = (false, false);
+    let (mut logs, mut was_open) = (Vec::new(), false);
     for entry in entries {
         let path = entry.map_err(failed)?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let is_log = is_number(name.strip_suffix(".log"));
-        has_log |= is_log;
         // RocksDB writes its options file after it creates a log.
         was_open |= is_number(name.strip_prefix("OPTIONS-"));
         if (is_log || is_number(name.strip_prefix("MANIFEST-")))
@@ -64,13 +66,16 @@ fn check(directory: &Path) -> Result<bool, StorageError> {
         {
             return Err(StorageError::Corrupt(format!("the record of {name} at byte {offset} has an invalid type")));
         }
+        logs.extend(is_log.then_some(path));
     }
-    if was_open && !has_log {
+    if was_open && logs.is_empty() {
         let what =
             format!("the write-ahead log (*.log) in {} is missing; the latest blocks are lost", directory.display());
         return Err(StorageError::Corrupt(what));
     }
-    Ok(has_log)
+    // A longer name has a larger number.
+    logs.sort_by_key(|path| (path.as_os_str().len(), path.clone()));
+    Ok(logs)
 }
 
 fn is_number(text: Option<&str>) -> bool {
@@ -104,8 +109,6 @@ fn recycled_record(path: &Path) -> io::Result<Option<u64>> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-
-    use std::path::PathBuf;
 
     use super::super::{Database, Family};
     use super::*;
@@ -209,6 +212,74 @@ mod tests {
                 [true, true, false]
             );
         }
+    }
+
+    /// Returns a database whose log was changed, given the offset of its last record and its contents.
+    fn damaged(damage: impl Fn(usize, &mut Vec<u8>)) -> tempfile::TempDir {
+        let folder = database();
+        let path = log(folder.path(), |name| name.rsplit('.').next() == Some("log"));
+        let mut bytes = std::fs::read(&path).unwrap();
+        // Without its last byte, the last record is the first invalid one.
+        let last = super::super::files::check_log(&bytes[..bytes.len() - 1]).unwrap_err();
+        damage(last, &mut bytes);
+        std::fs::write(path, bytes).unwrap();
+        folder
+    }
+
+    #[test]
+    fn sectors_that_a_power_loss_left_unwritten_lose_only_the_last_write() {
+        let damages: [fn(usize, &mut Vec<u8>); 5] = [
+            |last, log| log[last.next_multiple_of(512)..].fill(0),
+            |last, log| log[last.next_multiple_of(512) + 512..][..512].fill(0),
+            |last, log| log[last..last.next_multiple_of(512)].fill(0),
+            |last, log| log[last..].fill(0),
+            |last, log| {
+                log.truncate(last.next_multiple_of(512) + 512);
+                log.resize(last + 100_000, 0);
+            },
+        ];
+        for (number, damage) in damages.into_iter().enumerate() {
+            let folder = damaged(damage);
+            let has = |database: &Database, key: u8| database.get(Family::Blocks, &[key]).unwrap().is_some();
+            for open in [Database::open_read_only, Database::open] {
+                let database = open(folder.path()).map_err(|error| format!("damage {number}: {error}")).unwrap();
+                assert_eq!([0, 48, 49].map(|key| has(&database, key)), [true, true, false], "damage {number}");
+            }
+            for key in [50, 51] {
+                let database = Database::open(folder.path()).unwrap();
+                let mut writes = database.writes();
+                writes.put(Family::Blocks, &[key], &[key]).unwrap();
+                writes.commit_synced().unwrap();
+            }
+            let database = Database::open(folder.path()).unwrap();
+            assert_eq!([48, 49, 50, 51].map(|key| has(&database, key)), [true, false, true, true], "damage {number}");
+        }
+    }
+
+    #[test]
+    fn other_damage_to_a_log_is_corruption_even_if_its_end_is_torn() {
+        let damages: [fn(usize, &mut Vec<u8>); 4] = [
+            |last, log| log[last + 100] ^= 1,
+            |last, log| log[(last - 8_192).next_multiple_of(512)..][..512].fill(0),
+            |last, log| {
+                log[last - 100] ^= 1;
+                log[last.next_multiple_of(512)..].fill(0);
+            },
+            |last, log| {
+                log[10_000] ^= 1;
+                log[last.next_multiple_of(512)..].fill(0);
+            },
+        ];
+        for (number, damage) in damages.into_iter().enumerate() {
+            let folder = damaged(damage);
+            for result in [Database::open_read_only(folder.path()), Database::open(folder.path())] {
+                assert!(matches!(result.err(), Some(StorageError::Corrupt(_))), "damage {number}");
+            }
+        }
+        let (folder, logs) = database_with_three_logs();
+        cut_end(&logs[1]);
+        std::fs::write(&logs[2], [std::fs::read(&logs[2]).unwrap(), vec![0; 512]].concat()).unwrap();
+        assert!(matches!(Database::open(folder.path()).err(), Some(StorageError::Corrupt(_))));
     }
 
     #[test]

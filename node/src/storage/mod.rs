@@ -26,6 +26,7 @@ mod runs;
 mod segments;
 mod sorter;
 mod space;
+mod torn;
 mod view;
 mod writes;
 
@@ -53,7 +54,7 @@ pub use view::{BorrowedEntry, Cursor, View};
 use writes::Effects;
 pub use writes::Writes;
 
-/// Treats an invalid tail of the log as a torn, unacknowledged write, and an invalid record anywhere else as
+/// Treats an incomplete last record of a log as a torn, unacknowledged write, and any other invalid record as
 /// corruption. RocksDB's default would silently discard everything after an invalid record.
 const RECOVERY: DBRecoveryMode = DBRecoveryMode::TolerateCorruptedTailRecords;
 

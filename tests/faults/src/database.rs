@@ -14,7 +14,7 @@ use std::collections::HashMap;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use rocksdb::{ColumnFamily, DB, IteratorMode, Options, ReadOptions};
+use rocksdb::{ColumnFamily, DB, DBRecoveryMode, IteratorMode, Options, ReadOptions};
 use sha2::{Digest as _, Sha256};
 
 use crate::FaultError;
@@ -64,10 +64,19 @@ pub(crate) struct Content {
 }
 
 impl RawDatabase {
-    /// Opens a database read-only, with the WAL recovery mode that a node uses.
+    /// Opens a database read-only, with the WAL recovery mode that a node normally uses.
     pub(crate) fn open(path: &Path) -> Result<Self, ReadError> {
+        Self::open_in_mode(path, DBRecoveryMode::TolerateCorruptedTailRecords)
+    }
+
+    /// Opens a database whose last write may lack sectors. The node's restart shows whether the damage is limited to that.
+    pub(crate) fn open_torn(path: &Path) -> Result<Self, ReadError> {
+        Self::open_in_mode(path, DBRecoveryMode::PointInTime)
+    }
+
+    fn open_in_mode(path: &Path, mode: DBRecoveryMode) -> Result<Self, ReadError> {
         let mut options = Options::default();
-        options.set_wal_recovery_mode(rocksdb::DBRecoveryMode::TolerateCorruptedTailRecords);
+        options.set_wal_recovery_mode(mode);
         let families = DB::list_cf(&options, path)?;
         let db = DB::open_cf_for_read_only(&options, path, &families, false)?;
         let mut database = Self { db, families, recent: HashMap::new() };

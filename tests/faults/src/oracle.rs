@@ -66,7 +66,8 @@ pub(crate) fn check_dead(
             describe_vote(vote)
         ));
     }
-    let database = match RawDatabase::open(&files.database()) {
+    let open = if death == Death::PowerCut { RawDatabase::open_torn } else { RawDatabase::open };
+    let database = match open(&files.database()) {
         Ok(database) => database,
         Err(error) => {
             campaign.found(format!("v{node} after {death:?}: its database cannot be read: {error}"));
