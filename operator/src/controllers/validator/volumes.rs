@@ -19,7 +19,7 @@ use crate::{
     runtime::{Write, named},
 };
 
-/// What a volume is to its Validator. Roles are written in this order, so that a volume gives up its role before another
+/// What a volume is to its Validator. Roles are written in this order, so that a volume loses its role before another
 /// takes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
