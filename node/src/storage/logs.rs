@@ -8,9 +8,6 @@
 //!
 //! RocksDB also does not notice if the `*.log` files were deleted: each family would revert to its own last flush. All
 //! other checks are left to RocksDB, including the one for gaps between logs ([`options`]).
-//!
-//! A log consists of 32 KiB blocks. Each record in a block has a CRC (4 bytes), a length (2, little-endian), a type (1)
-//! and the payload.
 
 use std::fs::File;
 use std::io;
@@ -19,10 +16,8 @@ use std::path::{Path, PathBuf};
 
 use rocksdb::{DBRecoveryMode, Options};
 
+use super::log_format::{BLOCK_BYTES, HEADER_BYTES, Header};
 use super::{RECOVERY, StorageError, cannot, failed, torn};
-
-const BLOCK_BYTES: u64 = 32 * 1024;
-const HEADER_BYTES: u64 = 7;
 
 /// Types of records in recycled logs: full, first, middle, last, timestamp size, predecessor.
 const RECYCLED: [u8; 6] = [5, 6, 7, 8, 11, 131];
@@ -83,9 +78,9 @@ fn is_number(text: Option<&str>) -> bool {
 }
 
 /// The offset of the first record with a recycled type.
-fn recycled_record(path: &Path) -> io::Result<Option<u64>> {
+fn recycled_record(path: &Path) -> io::Result<Option<usize>> {
     let file = File::open(path)?;
-    let bytes = file.metadata()?.len();
+    let bytes = file.metadata()?.len() as usize;
     let mut offset = 0;
     while offset + HEADER_BYTES <= bytes {
         let rest = BLOCK_BYTES - offset % BLOCK_BYTES;
@@ -93,15 +88,14 @@ fn recycled_record(path: &Path) -> io::Result<Option<u64>> {
             offset += rest;
             continue;
         }
-        let mut header = [0; HEADER_BYTES as usize];
-        file.read_exact_at(&mut header, offset)?;
-        let [_, _, _, _, low, high, kind] = header;
+        let mut header = [0; HEADER_BYTES];
+        file.read_exact_at(&mut header, offset as u64)?;
+        let Header { kind, record_bytes, .. } = header.into();
         if RECYCLED.contains(&kind) {
             return Ok(Some(offset));
         }
-        let record = HEADER_BYTES + u64::from(u16::from_le_bytes([low, high]));
         // Like RocksDB, skip to the next block after an empty record of type 0 or a record that does not fit.
-        offset += if record > rest || record == HEADER_BYTES && kind == 0 { rest } else { record };
+        offset += if record_bytes > rest || record_bytes == HEADER_BYTES && kind == 0 { rest } else { record_bytes };
     }
     Ok(None)
 }
@@ -220,7 +214,7 @@ mod tests {
         let path = log(folder.path(), |name| name.rsplit('.').next() == Some("log"));
         let mut bytes = std::fs::read(&path).unwrap();
         // Without its last byte, the last record is the first invalid one.
-        let last = super::super::files::check_log(&bytes[..bytes.len() - 1]).unwrap_err();
+        let last = super::super::log_format::check_log(&bytes[..bytes.len() - 1]).unwrap_err();
         damage(last, &mut bytes);
         std::fs::write(path, bytes).unwrap();
         folder

@@ -19,6 +19,7 @@ mod deferred;
 mod families;
 mod files;
 pub mod format;
+mod log_format;
 mod logs;
 mod merge;
 mod recent;

@@ -11,7 +11,7 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use super::files::{BLOCK_BYTES, HEADER_BYTES, check_log};
+use super::log_format::{BLOCK_BYTES, HEADER_BYTES, Header, check_log};
 
 /// The unit that a drive writes atomically.
 const SECTOR_BYTES: usize = 512;
@@ -81,8 +81,8 @@ impl Log {
     fn has_zeroed_sector(&self, record: usize, tail: usize) -> io::Result<bool> {
         let block = self.block(record / BLOCK_BYTES)?;
         let start = record % BLOCK_BYTES;
-        let length = block[start..].first_chunk().map_or(0, |&[_, _, _, _, low, high]| u16::from_le_bytes([low, high]));
-        let end = block.len().min(start + HEADER_BYTES + usize::from(length));
+        let length = block[start..].first_chunk().map_or(HEADER_BYTES, |&header| Header::from(header).record_bytes);
+        let end = block.len().min(start + length);
         Ok((start / SECTOR_BYTES..end.div_ceil(SECTOR_BYTES)).any(|sector| {
             let part = start.max(sector * SECTOR_BYTES)..block.len().min((sector + 1) * SECTOR_BYTES);
             record - start + part.end > tail && block[part].iter().all(|&byte| byte == 0)
