@@ -353,8 +353,7 @@ impl Lifecycle {
                 state.restores_left = state.restores_left.checked_sub(1)?;
                 // A replacement that was itself abandoned is not started again, so the quorum must not depend on it.
                 let in_use = [Some(state.status.0.unwrap_or(0)), state.status.1].contains(&Some(state.voting));
-                state.is_halted =
-                    in_use && !matches!(state.nodes[state.voting].role, Some(Role::Retired | Role::Abandoned));
+                state.is_halted = in_use && !state.nodes[state.voting].role.is_some_and(Role::is_discarded);
                 (state.status, state.budget) = ((None, None), None);
                 for node in state.nodes.iter_mut().filter(|node| node.object != Object::Absent) {
                     (node.object, node.phase) = (object, Phase::Uncertified);

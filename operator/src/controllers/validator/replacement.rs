@@ -152,12 +152,15 @@ pub fn successor(validator: &Validator, node: &BizraNode) -> Option<String> {
     (was && !is && validates != validator.spec.node_ref.name).then(|| validates.to_owned())
 }
 
-/// True if this is the owner's only key in the validator sets that may still be active.
+/// True if the validator sets that may still be active list no other key of the owner.
+fn has_no_other_key(view: &OwnerView, owner: &[u8; 32], key: &[u8]) -> bool {
+    let mut members = view.set.members.iter().chain(&view.before.members);
+    members.all(|member| member.owner != owner || member.consensus_key == key)
+}
+
+/// True if the owner is in the validator set, and only this key of the owner can have power.
 fn is_effective(view: &OwnerView, owner: &[u8; 32], key: &[u8; 32]) -> bool {
-    let has = |members: &[bizra_proto::v1::ValidatorSetMember]| {
-        members.iter().find(|member| member.owner == owner).map(|member| member.consensus_key == key)
-    };
-    has(&view.set.members) == Some(true) && has(&view.before.members) != Some(false)
+    view.set.members.iter().any(|member| member.owner == owner) && has_no_other_key(view, owner, key)
 }
 
 /// Why a lost key could not be rotated. `None` if it could.
@@ -256,9 +259,8 @@ pub fn is_key_registered(observed: &Observed) -> bool {
 pub fn has_one_key(validator: &Validator, observed: &Observed) -> bool {
     let (Some(owner), Some(Ok(view))) = (observed.address(validator), &observed.view) else { return false };
     let pending = status_of(validator).and_then(|status| status.transaction.as_ref());
-    let mut members = view.set.members.iter().chain(&view.before.members);
     pending.is_none_or(|pending| pending.step != SagaStep::RotateConsensusKey)
-        && members.all(|member| member.owner != owner.0 || member.consensus_key == view.validator.consensus_key)
+        && has_no_other_key(view, &owner.0, &view.validator.consensus_key)
 }
 
 /// Why the validator must not rotate yet: a node that this cluster does not know still runs with the registered key.

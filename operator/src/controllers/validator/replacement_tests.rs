@@ -300,6 +300,13 @@ fn the_volume_of_a_lost_replacement_is_retired_only_when_its_key_cannot_get_powe
     assert_eq!(next_role(Role::Abandoned, moved.clone(), [OLD, NEW]), None);
     assert_eq!(next_role(Role::Abandoned, moved.clone(), [NEW, OLD]), None);
     assert_eq!(next_role(Role::Abandoned, moved, [NEW, NEW]).as_deref(), Some("retired"));
+    let pending = |step: SagaStep| {
+        let transaction =
+            json!({"step": step, "id": "", "nonce": 0, "expiryHeight": 1_000, "bytes": "", "generation": 1});
+        next_role(Role::Abandoned, json!({"node": "demo-v0-r2", "transaction": transaction}), [NEW, NEW])
+    };
+    assert_eq!(pending(SagaStep::RotateConsensusKey), None);
+    assert_eq!(pending(SagaStep::ReserveStake).as_deref(), Some("retired"));
 }
 
 #[test]

@@ -38,6 +38,11 @@ impl Role {
     /// Every role.
     pub const ALL: [Self; 4] = [Self::Retired, Self::Abandoned, Self::Current, Self::Replacement];
 
+    /// True if the validator never rotates to the key of a volume with this role.
+    pub fn is_discarded(self) -> bool {
+        matches!(self, Self::Retired | Self::Abandoned)
+    }
+
     /// The value of the annotation.
     pub fn name(self) -> &'static str {
         match self {
@@ -55,12 +60,6 @@ struct Volume<'a> {
     node: &'a str,
     /// `None` on a new PVC, and on one that an earlier release of the operator left.
     role: Option<Role>,
-}
-
-impl Volume<'_> {
-    fn is_discarded(&self) -> bool {
-        matches!(self.role, Some(Role::Retired | Role::Abandoned))
-    }
 }
 
 /// The volumes of a validator, without those that serve another Validator.
@@ -95,7 +94,7 @@ impl<'a> Volumes<'a> {
 
     /// True if this node's volume is retired or abandoned.
     pub fn is_discarded(&self, node: &str) -> bool {
-        self.all.iter().any(|volume| volume.node == node && volume.is_discarded())
+        self.all.iter().any(|volume| volume.node == node && volume.role.is_some_and(Role::is_discarded))
     }
 
     /// True if a rotation away from this node's key may have been submitted: its volume is discarded, or it is still
@@ -128,7 +127,7 @@ impl<'a> Volumes<'a> {
         let current = assignment.node.as_ref().unwrap_or(&self.validator.spec.node_ref.name);
         let wanted = |volume: &Volume<'_>| {
             if volume.node == current {
-                (!volume.is_discarded() || self.is_confirmed).then_some(Role::Current)
+                (!volume.role.is_some_and(Role::is_discarded) || self.is_confirmed).then_some(Role::Current)
             } else if Some(volume.node) == assignment.replacement.as_deref() {
                 Some(Role::Replacement)
             } else if matches!(volume.role, Some(Role::Replacement | Role::Abandoned))
