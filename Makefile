@@ -63,11 +63,11 @@ demo-down: ## Remove the demo and its cluster, and check that nothing is left
 	@scripts/demo-down.sh
 
 .PHONY: test
-test: ## Run the fast test suite, and print the numbers of passed, failed and skipped tests
+test: ## Run the fast test suite, and print the numbers of passed, failed and skipped tests; STEPS=regex selects steps
 	@tests/run.sh fast
 
 .PHONY: test-all
-test-all: ## Run every test (hours); after an interruption, it resumes with the first step that has not passed
+test-all: ## Run every test (hours); after an interruption, it resumes with the first step that has not passed; STEPS=regex selects steps
 	@tests/run.sh all
 
 .PHONY: test-unit

@@ -2,12 +2,15 @@
 # run.sh [fast|all]: runs the steps of `make test` or `make test-all` one at a time, and prints a summary. tests/suites.sh lists them.
 #
 # `all` resumes: it does not repeat a step that has passed with the same source files. An interruption stops everything that was started.
+# STEPS is a regular expression that selects steps by their whole name.
 set -uo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cd "$root" || exit
 suite=${1:-fast}
 started=$SECONDS
 results=target/log/$suite
+selection="^(${STEPS:-.*})$"
+omitted=()
 . tests/suites.sh
 
 stop_jobs() {
@@ -33,19 +36,26 @@ run() {
     return "$status"
 }
 
-# step NAME COMMAND...: runs a step of the suite, unless it has passed before.
+# step NAME COMMAND...: runs a step of the suite, unless it has passed before or is not selected.
 step() {
     position=$((position + 1))
     if [[ -f $results/$1.result && $(<"$results/$1.result") == 0\ * ]]; then
         echo "[$position of $steps] $suite/$1: passed in an earlier run"
-    else
+    elif [[ $1 =~ $selection ]]; then
         STEP_POSITION="$position of $steps" run "$@"
+    elif [[ ! -f $results/$1.result ]]; then
+        omitted+=("$1")
     fi
 }
 
 summarize() {
     local result status seconds total=0 strict=${CI:-}
     [[ $suite == fast ]] || strict=yes
+    if [[ ${#omitted[@]} -gt 0 ]]; then
+        echo "the suite is incomplete, because STEPS omits: ${omitted[*]}"
+        # An omitted step may run a test that another step skips.
+        strict=
+    fi
     : >"$results/summary"
     for result in "$results"/*.result; do
         read -r status seconds <"$result"
@@ -60,6 +70,11 @@ summarize() {
 sources() {
     { git ls-files -z --cached --others --exclude-standard || date +%s%N; } 2>/dev/null | xargs -0 sha256sum 2>&1 | sha256sum
 }
+
+mapfile -t names < <(step() { echo "$1"; } && "suite_$suite")
+steps=${#names[@]}
+printf '%s\n' "${names[@]}" | grep -E -- "$selection" >/dev/null ||
+    { echo "run.sh: STEPS='${STEPS:-}' matches no step; the steps are: ${names[*]}" >&2; exit 1; }
 
 scripts/check.sh "$([[ $suite == all ]] && echo test-all || echo test)" || exit 1
 . scripts/sudo-session.sh
@@ -77,7 +92,6 @@ for _ in 1 2; do
     wait -n || { stop_jobs; summarize; exit 1; }
 done
 
-steps=$(step() { echo; } && "suite_$suite" | wc -l)
 position=0
 "suite_$suite"
 summarize

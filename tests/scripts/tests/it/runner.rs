@@ -64,6 +64,23 @@ fn the_complete_suite_repeats_only_steps_that_have_not_passed_with_these_sources
 }
 
 #[test]
+fn selected_steps_count_toward_the_complete_suite() {
+    let machine = with_steps("step e2e first\nstep e2e-ipv6 second");
+    machine.install("first", "").unwrap();
+    machine.install("second", "").unwrap();
+    let result = machine.run("make test-all STEPS=ipv6").unwrap();
+    let error = "STEPS='ipv6' matches no step; the steps are: e2e e2e-ipv6";
+    assert!(!result.succeeded && result.output.contains(error), "{}", result.output);
+    let result = machine.run("make test-all STEPS='lint|e2e'").unwrap();
+    assert!(result.succeeded && result.output.contains("STEPS omits: e2e-ipv6\n"), "{}", result.output);
+    let result = machine.run("make test-all STEPS='e2e-.*'").unwrap();
+    assert!(result.output.contains("2 passed") && !result.output.contains("omits"), "{}", result.output);
+    let mut calls = machine.calls();
+    calls.retain(|call| !call.starts_with("git "));
+    assert_eq!(calls, ["first ", "second "]);
+}
+
+#[test]
 fn a_long_step_prints_progress_without_a_terminal() {
     let machine = Machine::complete().unwrap();
     // The command ends when its progress has been printed.
