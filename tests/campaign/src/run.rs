@@ -20,6 +20,9 @@ use crate::{
 /// How long watches stall or show stale state, and how long a watch that dropped an event takes to relist.
 pub(crate) const DELAY: Duration = Duration::from_secs(2);
 
+/// The kinds whose objects may outlive their network, and so may have no owner.
+const RETAINED: [&str; 3] = ["persistentvolumeclaims", "configmaps", "secrets"];
+
 /// A write request to the API server.
 #[derive(Clone, Debug)]
 pub(crate) struct Write {
@@ -186,7 +189,14 @@ impl Run {
             return;
         }
         let counted = match write.verb {
-            "create" | "apply" if status == StatusCode::CREATED => &mut seen.created,
+            "create" | "apply" if status == StatusCode::CREATED => {
+                // The final state would not show this, because the operator adopts the object later.
+                let has_owner = write.body.pointer("/metadata/ownerReferences/0").is_some();
+                if !has_owner && !RETAINED.contains(&write.resource.as_str()) {
+                    seen.violations.insert(format!("{}: created without an owner", write.key));
+                }
+                &mut seen.created
+            }
             "delete" | "evict" => &mut seen.deleted,
             _ => return,
         };
