@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# cargo-test.sh [--as-root] ARGUMENT...: runs `cargo test` for the workspace, without the benchmarks. Selecting a single
-# package instead would change the features of shared dependencies and recompile them, so select tests with --lib,
-# --test NAME and filters.
+# cargo-test.sh [--as-root] [--benchmarks] ARGUMENT...: runs `cargo test` for the workspace. Selecting a single package
+# instead would change the features of shared dependencies and recompile them, so select tests with --lib, --test NAME
+# and filters. The benchmark crates are included only with --benchmarks.
 #
 # With --as-root, the test binaries run as root; Cargo does not. A binary that hangs is stopped after TEST_HANG_SECONDS.
 set -euo pipefail
@@ -12,5 +12,10 @@ if [[ ${1:-} == --as-root ]]; then
     runner="$root/scripts/as-root.sh $runner"
     shift
 fi
+excluded=(--exclude 'bizra-bench*')
+if [[ ${1:-} == --benchmarks ]]; then
+    excluded=()
+    shift
+fi
 export "CARGO_TARGET_$(rustc --print host-tuple | tr a-z- A-Z_)_RUNNER=$runner"
-exec cargo test --release --locked --workspace --exclude 'bizra-bench*' --no-fail-fast "$@"
+exec cargo test --release --locked --workspace ${excluded[@]+"${excluded[@]}"} --no-fail-fast "$@"

@@ -19,7 +19,7 @@ build_rust() {
 common_steps() {
     step links scripts/docs.sh check
     step references python3 -B scripts/reference --check "$bin"
-    step unit tests/with.sh edge -- $cargo_test --lib --bins --test it --test fuzz --test vectors -- "$@"
+    step unit tests/with.sh edge -- $cargo_test ${1:+--benchmarks} --lib --bins --test it --test fuzz --test vectors -- "$@"
     step cluster-unit tests/go-unit.sh tools/cluster ./cmd/cluster ./csi/... ./internal/... ./policy/...
     step scripts $cargo_test --as-root --test scripts -- "$@"
     # The remaining tests mostly wait for other processes, so they run more threads than there are cores.
@@ -46,7 +46,6 @@ suite_all() {
     step sdk-typescript-installed tests/with.sh browser nodejs -- tests/npm.sh test:slow
     step sdk-python tests/with.sh browser -- sdk/python/test.sh all
     step doc-tests $cargo_test --doc
-    step benchmark-unit cargo test --release --locked --package 'bizra-bench*'
     step cometbft-unit tests/go-unit.sh bench/cometbft ./internal/...
 
     step simulation "$bin/bizra-sim" --seeds "${SIM_SEEDS:-1250}" --require-views 1000000 --require-faults 100000 --require-epochs 10000
