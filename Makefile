@@ -157,9 +157,9 @@ sim-determinism: setup ## Simulate SEEDS=1000 networks twice, with different thr
 	@$(BIN)/bizra-sim determinism --seeds $(SEEDS)
 
 .PHONY: sim-planted
-sim-planted: setup ## Inject bugs into the consensus core one at a time; the simulator must find each
+sim-planted: setup ## Inject bugs into the consensus core one at a time; the simulator must find each within SEEDS=1000
 	@scripts/step.sh build-planted cargo build --release --locked --workspace --features bizra-simulator/planted --bin bizra-planted
-	@$(BIN)/bizra-planted
+	@$(BIN)/bizra-planted --seeds $(SEEDS)
 
 .PHONY: mutants
 mutants: setup ## Run mutation tests on the consensus core and the signing record (over an hour); FILTER=regex selects some
@@ -191,7 +191,9 @@ crash-campaign: setup ## Inject a fault at every step of the operator on a real 
 
 .PHONY: planted-copy
 planted-copy: setup ## Let a copied key ignore its peers; the other nodes must detect the conflicting signatures
-	@scripts/step.sh planted-copy cargo test --release --locked -p bizra-node --features planted --target-dir $(CARGO_TARGET_DIR)/planted --test node processes::copied
+	@# The test replaces the node in $(BIN) with the faulty one, which starts only with BIZRA_PLANTED.
+	@trap '$(MAKE) --no-print-directory binaries' EXIT; \
+		BIZRA_PLANTED=1 scripts/step.sh planted-copy tests/cargo-test.sh --features bizra-node/planted --test node processes::copied
 
 .PHONY: planted-operator
 planted-operator: setup ## Inject bugs into the operator one at a time; the crash campaign must find each

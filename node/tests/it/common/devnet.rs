@@ -89,10 +89,6 @@ impl Devnet {
     pub(crate) fn run(&mut self, node: usize) {
         let mut command = self.node(node);
         command.env("BIZRA_LOG", "info,bizra_node::snapshot=debug");
-        // Only a binary built with the `planted` feature reads this variable.
-        if cfg!(feature = "planted") {
-            command.env("BIZRA_PLANTED", "1");
-        }
         self.nodes[node] = Some(Process::logged(&mut command, &self.log_file(node)));
     }
 
