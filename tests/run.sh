@@ -49,12 +49,12 @@ step() {
 }
 
 summarize() {
-    local result status seconds total=0 strict=${CI:-}
+    local result status seconds total=0 strict=${CI:-} complete=
     [[ $suite == fast ]] || strict=yes
     if [[ ${#omitted[@]} -gt 0 ]]; then
         echo "the suite is incomplete, because STEPS omits: ${omitted[*]}"
-        # An omitted step may run a test that another step skips.
-        strict=
+    elif [[ $suite == all ]]; then
+        complete=yes
     fi
     : >"$results/summary"
     for result in "$results"/*.result; do
@@ -63,7 +63,7 @@ summarize() {
         echo "$(basename "$result" .result) $status ${result%.result}.log" >>"$results/summary"
     done
     echo "this run took $((SECONDS - started)) s, and all test steps $total s; the logs are in $root/$results"
-    awk -v suite="$suite" -v strict="$strict" -f tests/summary.awk "$results/summary"
+    awk -v complete="$complete" -v strict="$strict" -f tests/summary.awk "$results/summary"
 }
 
 # Prints a hash of the source files. Outside a Git checkout it is never the same twice.

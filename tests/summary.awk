@@ -1,7 +1,8 @@
 # summary.awk: adds up the results of tests/run.sh, lists the skipped tests, and exits with 1 if the run failed.
 #
-# Each input line is the name, exit status and log file of a step. `suite` is "fast" or "all". If `strict` is not empty, a test that is
-# skipped unexpectedly fails the run. The only expected skip is one that the fast suite leaves to `make test-all`.
+# Each input line is the name, exit status and log file of a step. If `strict` is not empty, a test that is skipped unexpectedly
+# fails the run. The only expected skip is one that is left to `make test-all`, and only if `complete` is empty: it is set when every step
+# of that suite has run.
 {
     step = $1; status = $2; log_file = $3; ok = 0; bad = 0
     while ((getline line < log_file) > 0) {
@@ -34,7 +35,7 @@ END {
         test = order[i]
         if (test in ran) continue
         skipped++
-        expected = suite == "fast" && reason[test] ~ /; make test-all runs it$/
+        expected = complete == "" && reason[test] ~ /; make test-all runs it$/
         print (expected ? "skipped: " : "UNEXPECTED SKIP: ") test " (" reason[test] ")"
         if (!expected && strict != "") failed++
     }

@@ -81,6 +81,15 @@ fn selected_steps_count_toward_the_complete_suite() {
 }
 
 #[test]
+fn a_skip_is_expected_while_steps_of_the_complete_suite_are_omitted() {
+    let machine = with_steps(&format!("{}\nstep other true", ignoring(", slow; make test-all runs it")));
+    let result = machine.run("make test-all STEPS=unit").unwrap();
+    assert!(result.succeeded && result.output.contains("skipped: b"), "{}", result.output);
+    let result = machine.run("make test-all STEPS=other").unwrap();
+    assert!(!result.succeeded && result.output.contains("UNEXPECTED SKIP: b"), "{}", result.output);
+}
+
+#[test]
 fn a_long_step_prints_progress_without_a_terminal() {
     let machine = Machine::complete().unwrap();
     // The command ends when its progress has been printed.
