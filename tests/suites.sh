@@ -56,7 +56,7 @@ suite_all() {
     step twins make twins
     step planted-copy make planted-copy
     step upgrade make upgrade
-    step flood make flood
+    step flood "$bin/bizra-faults" flood --node "$bin/bizra-node" --rate 1000 --no-latency-limit
     for mode in fit archive default foreign; do
         step "full-$mode" tests/faults/full.sh "$bin" --mode "$mode" --size 512 --times 3 --rate 3000
     done

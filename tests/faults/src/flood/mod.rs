@@ -60,6 +60,9 @@ pub(crate) struct FloodArgs {
     /// Transactions per second of the hostile accounts.
     #[arg(long, value_name = "RATE", default_value_t = 5_000, value_parser = clap::value_parser!(u32).range(1..))]
     hostile_rate: u32,
+    /// Report latency without enforcing its limit, which depends on the machine and the build profile.
+    #[arg(long)]
+    no_latency_limit: bool,
     /// Duration of a phase, in seconds.
     #[arg(long, default_value_t = 10)]
     seconds: u32,
@@ -94,6 +97,8 @@ struct Phase {
 /// Measurements after the recovery period.
 struct After {
     p99: f64,
+    /// Transfers that were not applied.
+    failed: u64,
     /// Largest increase on any one validator.
     connections_more: usize,
     growth_bytes: f64,
@@ -172,7 +177,7 @@ impl FloodArgs {
             "phases": phases.iter().map(Phase::json).collect::<Vec<_>>(),
         });
         write_json(&self.out, &document)?;
-        violations.extend(phases.iter().flat_map(Phase::violations));
+        violations.extend(phases.iter().flat_map(|phase| phase.violations(!self.no_latency_limit)));
         for violation in &violations {
             println!("FAILED {violation}");
         }
@@ -267,8 +272,8 @@ impl Testnet<'_> {
         let connections_more = more.max().unwrap_or_default();
         let growth = self.honest().iter().zip(resident_before).map(|(node, before)| resident(node) - before);
         let growth_bytes = growth.fold(0.0, f64::max);
-        let p99 = p99(&self.load(self.arguments.seconds.div_ceil(2))?);
-        let after = After { p99, connections_more, growth_bytes };
+        let load_after = self.load(self.arguments.seconds.div_ceil(2))?;
+        let after = After { p99: p99(&load_after), failed: failed(&load_after), connections_more, growth_bytes };
         let phase = Phase { name, quiet, load, processors, resident_bytes, after };
         println!("{}", phase.line());
         Ok(phase)
@@ -280,6 +285,12 @@ fn p99(load: &Value) -> f64 {
     load["latencyMilliseconds"]["p99"].as_f64().filter(|_| load["applied"] != 0).unwrap_or(f64::INFINITY)
 }
 
+/// Returns the number of honest transfers that were not applied.
+fn failed(load: &Value) -> u64 {
+    let count = |name: &str| load[name].as_u64().unwrap_or_default();
+    count("offered") - count("applied")
+}
+
 fn mebibytes(bytes: f64) -> f64 {
     bytes / f64::from(1 << 20)
 }
@@ -289,10 +300,8 @@ impl Phase {
         p99(&self.load)
     }
 
-    /// Transfers that were not applied.
     fn failed(&self) -> u64 {
-        let count = |name: &str| self.load[name].as_u64().unwrap_or_default();
-        count("offered") - count("applied")
+        failed(&self.load)
     }
 
     fn line(&self) -> String {
@@ -312,16 +321,18 @@ impl Phase {
     }
 
     /// Describes each limit that this phase exceeded.
-    fn violations(&self) -> Vec<String> {
-        let After { p99, connections_more, growth_bytes } = self.after;
+    fn violations(&self, limits_latency: bool) -> Vec<String> {
+        let After { p99, failed, connections_more, growth_bytes } = self.after;
+        let is_slow = |p99: f64| limits_latency && p99 >= P99_MAX;
         let all = [
-            (self.p99() >= P99_MAX, format!("P99 latency is {:.0} ms (must be below {P99_MAX})", self.p99())),
+            (is_slow(self.p99()), format!("P99 latency is {:.0} ms (must be below {P99_MAX})", self.p99())),
             (self.failed() > 0, format!("{} transfers were not applied", self.failed())),
             (
                 self.resident_bytes >= RESIDENT_MAX_BYTES,
                 format!("a validator uses {:.0} MiB, above its pod's limit", mebibytes(self.resident_bytes)),
             ),
-            (p99 >= P99_MAX, format!("P99 latency after recovery is {p99:.0} ms (must be below {P99_MAX})")),
+            (is_slow(p99), format!("P99 latency after recovery is {p99:.0} ms (must be below {P99_MAX})")),
+            (failed > 0, format!("{failed} transfers were not applied after recovery")),
             (connections_more > CONNECTIONS_MORE_MAX, format!("{connections_more} connections remain open")),
             (growth_bytes > GROWTH_MAX_BYTES, format!("{:.0} MiB of memory remain in use", mebibytes(growth_bytes))),
         ];
@@ -337,6 +348,7 @@ impl Phase {
             "residentBytes": self.resident_bytes,
             "after": {
                 "p99Milliseconds": self.after.p99,
+                "failed": self.after.failed,
                 "connectionsMore": self.after.connections_more,
                 "growthBytes": self.after.growth_bytes,
             },
