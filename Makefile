@@ -97,7 +97,7 @@ test-compiled: setup ## Run the node's tests with RocksDB and the allocator comp
 test-dockerfile: setup ## Build the Dockerfile from source with buildah, and run the demo with that image (one to two hours)
 	@scripts/packages.sh tests/image/packages.txt
 	@scripts/step.sh build-dockerfile scripts/as-root.sh tests/image/from-source.sh $(CARGO_TARGET_DIR)/from-source.tar "$$(rustc --print sysroot)"
-	@trap scripts/demo-down.sh EXIT; BIZRA_IMAGE_ARCHIVE=$(CARGO_TARGET_DIR)/from-source.tar scripts/demo.sh
+	@. scripts/on-exit.sh; on_exit scripts/demo-down.sh; BIZRA_IMAGE_ARCHIVE=$(CARGO_TARGET_DIR)/from-source.tar scripts/demo.sh
 
 .PHONY: test-e2e
 test-e2e: ## Run the end-to-end scenarios that make test runs

@@ -4,6 +4,7 @@
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/../.." && pwd)
+. "$root/scripts/on-exit.sh"
 log=${BIZRA_AUDIT_LOG:-}
 if [[ ${CLUSTER:-embedded} != embedded && -z $log ]]; then
     echo "audit.sh: set BIZRA_AUDIT_LOG to the audit log of the cluster's API server" >&2
@@ -18,7 +19,7 @@ fi
 finish() {
     [[ $ran_before == yes ]] || "$root/scripts/cluster.sh" down
 }
-trap finish EXIT
+on_exit finish
 "$here/test.sh" "$@"
 "$root/scripts/step.sh" build-audit cargo build --release --locked --workspace --bin bizra-audit-rbac
 KUBECONFIG=$("$root/scripts/cluster.sh" kubeconfig)

@@ -5,6 +5,7 @@
 # BIZRA_ROUNDS is the number of simultaneous updates, and BIZRA_PARTITION_SECONDS is the duration of the partition.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+. scripts/on-exit.sh
 [[ ${CLUSTER:-embedded} == embedded ]] ||
     { echo "regions.sh: these scenarios create embedded clusters; run them without CLUSTER and KUBECONFIG" >&2; exit 1; }
 unset BIZRA_CLUSTER_NAME BIZRA_CLUSTER_NODES
@@ -18,14 +19,14 @@ export BIZRA_CLUSTER_BIN BIZRA_CLUSTER_DIR=${BIZRA_CLUSTER_DIR:-$cache/cluster/r
 work=$(mktemp -d)
 # A scenario removes its own clusters, unless it is killed.
 finish() {
-    local status=$? name
+    local name status=0
     for name in e2e{a..e}; do
         BIZRA_CLUSTER_NAME=$name scripts/cluster.sh down >/dev/null || status=1
     done
     rm -rf "$work"
-    exit "$status"
+    [[ $status -eq 0 ]] || exit "$status"
 }
-trap finish EXIT
+on_exit finish
 # Every cluster gets the same image, even if another build replaces the archive meanwhile.
 cp "${BIZRA_IMAGE_ARCHIVE:-$cache/image/bizra.tar}" "$work/bizra.tar"
 export BIZRA_IMAGE_ARCHIVE=$work/bizra.tar TEST_HANG_SECONDS=${TEST_HANG_SECONDS:-21600}

@@ -12,6 +12,7 @@
 # With BIZRA_LOGS=1, every log line of the product's pods is sent to a real OpenSearch, which must accept all of them.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+. scripts/on-exit.sh
 mode=ordinary
 case ${1:-} in
     ordinary | all | pages | alerts | restore | repeat | modules)
@@ -42,7 +43,7 @@ finish() {
     [[ -z $logs ]] || scripts/as-root.sh kill "$logs" 2>/dev/null || true
     [[ $ran_before == yes ]] || scripts/cluster.sh down
 }
-trap finish EXIT
+on_exit finish
 scripts/install.sh
 KUBECONFIG=$(scripts/cluster.sh kubeconfig)
 export KUBECONFIG

@@ -3,8 +3,9 @@
 # file systems. The report is target/soak/full.json.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+. scripts/on-exit.sh
 bin=$1
 shift
 mkdir -p target/soak
-trap 'scripts/as-root.sh chown -R "$(id -u):$(id -g)" target/soak' EXIT
+on_exit "scripts/as-root.sh chown -R $(id -u):$(id -g) target/soak"
 scripts/as-root.sh "$bin/bizra-faults" full --node "$bin/bizra-node" "$@"

@@ -3,6 +3,7 @@
 # The report is target/faults/faults.json.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+. scripts/on-exit.sh
 mkdir -p target/faults
-trap 'scripts/as-root.sh chown -R "$(id -u):$(id -g)" target/faults' EXIT
+on_exit "scripts/as-root.sh chown -R $(id -u):$(id -g) target/faults"
 scripts/as-root.sh "${CARGO_TARGET_DIR:-$PWD/target}/release/bizra-faults" run --node "$@"

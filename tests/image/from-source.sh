@@ -5,6 +5,7 @@
 # the Rust directory TOOLCHAIN, this machine's CA certificates, and only packages that rust:bookworm has too.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+. scripts/on-exit.sh
 . scripts/cached.sh
 archive=$1 toolchain=$2
 name=${BIZRA_IMAGE:-localhost/bizra:dev}
@@ -21,7 +22,7 @@ base=$(echo bookworm minbase | cached debian-base make_base)
 
 mkdir -p "$(dirname "$archive")"
 work=$(mktemp -d "$archive.XXXXXX")
-trap 'rm -rf --one-file-system "$work"' EXIT
+on_exit 'rm -rf --one-file-system "$work"'
 buildah=(buildah --root "$work/storage" --runroot "$work/run" --storage-driver vfs)
 build=("${buildah[@]}" bud --isolation chroot --pull=false)
 

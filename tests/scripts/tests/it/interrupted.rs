@@ -69,3 +69,33 @@ fn terminating_only_make_terminates_all_its_descendants() {
     assert!(!make.wait().unwrap().success());
     wait_until("nothing is left", || running(&machine).is_empty());
 }
+
+/// `make` forwards SIGTERM, so a script receives it twice if the process group is terminated.
+#[test]
+fn a_second_signal_does_not_interrupt_the_removal_of_clusters() {
+    for (target, clusters) in [("e2e", 1), ("e2e-regions", 5), ("audit-rbac", 1), ("test-dockerfile", 1)] {
+        let machine = Machine::complete().unwrap();
+        let replace = |path: &str, script: &str| {
+            fs::write(machine.checkout().join(path), format!("#!/bin/bash\n{script}\n")).unwrap();
+        };
+        for name in ["build", "install", "packages", "setup", "step"] {
+            replace(&format!("scripts/{name}.sh"), "");
+        }
+        replace("tests/cargo-test.sh", "");
+        for path in ["tests/with.sh", "scripts/demo.sh"] {
+            replace(path, "kill -TERM 0");
+        }
+        let cluster = r#"case $1 in
+            up) touch "$HOME/up" ;;
+            status) [[ -f $HOME/up ]] ;;
+            down) kill -TERM 0; echo removed >>"$HOME/removed" ;;
+        esac"#;
+        replace("scripts/cluster.sh", cluster);
+
+        let mut make = machine.command(&format!("BIZRA_CLUSTER_BIN=. BIZRA_IMAGE_ARCHIVE=Makefile make {target}"));
+        let output = make.process_group(0).output().unwrap();
+        let removed = fs::read_to_string(machine.home().join("removed")).unwrap_or_default();
+        assert_eq!(removed.lines().count(), clusters, "{target}: {output:?}");
+        assert!(!output.status.success());
+    }
+}
