@@ -9,6 +9,7 @@ use crate::assets::Coverage;
 use crate::audit::Turnover;
 use crate::faults::{Fault, Faults};
 use crate::oracle::Violation;
+use crate::progress::Progress;
 use crate::random::fold;
 use crate::scenario::Scenario;
 use crate::world::{Report, Trace, World};
@@ -117,6 +118,7 @@ pub fn run_within(start: u64, seeds: u64, jobs: u64, limit: Duration) -> Campaig
     let next = AtomicU64::new(start);
     let reports = Mutex::new(Vec::new());
     let busy = AtomicU64::new(0);
+    let progress = Progress::new("seeds", (limit == Duration::MAX).then_some(seeds), began);
     std::thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
             scope.spawn(|| {
@@ -128,6 +130,7 @@ pub fn run_within(start: u64, seeds: u64, jobs: u64, limit: Duration) -> Campaig
                     }
                     let report = run_seed(seed, Trace::Off);
                     reports.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(report);
+                    progress.advance();
                 }
                 let spent = cpu_nanoseconds().unwrap_or_else(|| thread_began.elapsed().as_nanos() as u64);
                 busy.fetch_add(spent, Ordering::Relaxed);

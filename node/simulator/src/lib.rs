@@ -67,6 +67,7 @@ pub mod oracle;
 mod owners;
 pub mod pace;
 mod payloads;
+mod progress;
 mod proposals;
 mod queue;
 mod random;

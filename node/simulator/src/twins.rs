@@ -21,6 +21,7 @@ use bizra_driver::{Destination, Halt, Input, Output};
 use bizra_simplex::{Message, Timing};
 
 use crate::oracle::Oracle;
+use crate::progress::Progress;
 use crate::random::Random;
 use crate::rig::{Participant, Rig};
 
@@ -336,6 +337,7 @@ pub fn run(validators: usize, twins: usize, selection: Selection, jobs: u64) -> 
     let results: Mutex<Vec<(u64, Plan, Outcome)>> = Mutex::new(Vec::new());
     let counts = [(); 3].map(|()| AtomicU64::new(0));
     let busy = AtomicU64::new(0);
+    let progress = Progress::new("plans", Some(end), began);
     std::thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
             scope.spawn(|| {
@@ -346,6 +348,7 @@ pub fn run(validators: usize, twins: usize, selection: Selection, jobs: u64) -> 
                     if number >= end {
                         break;
                     }
+                    progress.advance();
                     let plan = plan(number);
                     if selection == Selection::All && !plan.is_canonical() {
                         continue;
