@@ -48,12 +48,6 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
-            # Use one malloc arena and release memory early. The operator is limited by API server latency, not by
-            # allocation speed.
-            - name: MALLOC_ARENA_MAX
-              value: "1"
-            - name: MALLOC_TRIM_THRESHOLD_
-              value: "131072"
             - name: BIZRA_DEFAULT_NODE_IMAGE
               value: localhost/bizra:dev
           ports:

@@ -40,9 +40,6 @@ impl Operator {
             // Use a unique pod name, as on a cluster, so that a replica does not take its predecessor's lease for its
             // own.
             .env("POD_NAME", format!("bench-{port}"))
-            // As in config/operator/deployment.yaml.
-            .env("MALLOC_ARENA_MAX", "1")
-            .env("MALLOC_TRIM_THRESHOLD_", "131072")
             .stdin(Stdio::null())
             .stdout(log.try_clone().unwrap())
             .stderr(log)

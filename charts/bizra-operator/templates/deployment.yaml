@@ -54,12 +54,6 @@ spec:
             - name: BIZRA_POD_IDS
               value: Platform
             {{- end }}
-            # Use one malloc arena and release memory early. The operator is limited by API server latency, not by
-            # allocation speed.
-            - name: MALLOC_ARENA_MAX
-              value: "1"
-            - name: MALLOC_TRIM_THRESHOLD_
-              value: "131072"
             - name: BIZRA_DEFAULT_NODE_IMAGE
               value: {{ include "bizra-operator.nodeImage" . | quote }}
             {{- with .Values.watchNamespaces }}
