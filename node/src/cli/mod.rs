@@ -46,6 +46,7 @@ use std::process::ExitCode;
 
 use bizra_monitoring::LogFormat;
 use clap::{CommandFactory as _, Parser, Subcommand};
+use futures::FutureExt as _;
 
 use termination::CliError;
 
@@ -172,7 +173,8 @@ impl CommandLine {
     pub fn run(self) -> Result<(), CliError> {
         // Two threads suffice: a node's heavy work runs on the consensus, verifier and admission threads.
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-        runtime.map_err(CliError::failed)?.block_on(self.command.run())
+        // `block_on` polls from three codegen units, and each would compile its own copy of an unboxed future.
+        runtime.map_err(CliError::failed)?.block_on(self.command.run().boxed_local())
     }
 }
 
