@@ -16,6 +16,8 @@ check features scripts/lint-features.sh
 check ignore-reasons bash -c '! git grep -nE "^ *#\[ignore" -- "*.rs" | grep -v "; make test-all runs it\"]$"'
 check gofmt bash -c 'test -z "$(gofmt -l tools/cluster bench/cometbft bench/operator/peer | tee /dev/stderr)"'
 check go-vet bash -c '. scripts/go-settings.sh && cd tools/cluster && go_skip_optimization && go vet ./cmd/{agent,cluster,pause} ./csi/... ./internal/... ./policy/...'
+# client-go's generated clients import every API group, which takes minutes to compile. Use internal/kube instead.
+check go-imports bash -c 'packages=$(go -C tools/cluster list -deps ./cmd/{agent,cluster}) && ! grep client-go/kubernetes <<<"$packages"'
 command -v shellcheck >/dev/null || scripts/packages.sh <(echo shellcheck shellcheck)
 check shellcheck bash -c 'git ls-files -z "*.sh" .ci/run | xargs -0 shellcheck --external-sources --severity warning'
 check python scripts/lint-python.sh

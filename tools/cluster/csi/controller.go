@@ -7,29 +7,25 @@ import (
 	"time"
 
 	core "k8s.io/api/core/v1"
+	storage "k8s.io/api/storage/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/informers"
-	"k8s.io/client-go/kubernetes"
-	"k8s.io/client-go/kubernetes/scheme"
-	typedcore "k8s.io/client-go/kubernetes/typed/core/v1"
-	corelisters "k8s.io/client-go/listers/core/v1"
-	storagelisters "k8s.io/client-go/listers/storage/v1"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/klog/v2"
+
+	"bizra.io/cluster/internal/kube"
 )
 
 // controller creates, expands and deletes the volumes of one node. Each node runs one, which handles only the PVCs
 // scheduled to its node and the volumes that it created.
 type controller struct {
-	client  kubernetes.Interface
+	client  *kube.Client
 	node    string
 	store   *imageStore
-	factory informers.SharedInformerFactory
-	claims  corelisters.PersistentVolumeClaimLister
-	volumes corelisters.PersistentVolumeLister
-	classes storagelisters.StorageClassLister
+	claims  kube.Cache[*core.PersistentVolumeClaim]
+	volumes kube.Cache[*core.PersistentVolume]
+	classes kube.Cache[*storage.StorageClass]
 	events  record.EventRecorder
 	queue   workqueue.TypedRateLimitingInterface[item]
 }
@@ -39,26 +35,27 @@ type item struct {
 	namespace, name string
 }
 
+const (
+	claimResource  = "persistentvolumeclaims"
+	volumeResource = "persistentvolumes"
+)
+
 // Retry quickly at first, because tests wait for it, and back off in case the API server is down.
 const (
 	firstRetry   = 50 * time.Millisecond
 	slowestRetry = 5 * time.Second
 )
 
-func newController(client kubernetes.Interface, node string, store *imageStore) *controller {
-	factory := informers.NewSharedInformerFactory(client, 0)
-	broadcaster := record.NewBroadcaster()
-	broadcaster.StartRecordingToSink(&typedcore.EventSinkImpl{Interface: client.CoreV1().Events("")})
-	c := &controller{
-		client: client, node: node, store: store, factory: factory,
-		claims:  factory.Core().V1().PersistentVolumeClaims().Lister(),
-		volumes: factory.Core().V1().PersistentVolumes().Lister(),
-		classes: factory.Storage().V1().StorageClasses().Lister(),
-		events:  broadcaster.NewRecorder(scheme.Scheme, core.EventSource{Component: Name, Host: node}),
+func newController(client *kube.Client, node string, store *imageStore) *controller {
+	return &controller{
+		client: client, node: node, store: store,
+		claims:  kube.NewCache(client.Core, claimResource, &core.PersistentVolumeClaim{}),
+		volumes: kube.NewCache(client.Core, volumeResource, &core.PersistentVolume{}),
+		classes: kube.NewCache(client.Storage, "storageclasses", &storage.StorageClass{}),
+		events:  client.NewRecorder(core.EventSource{Component: Name, Host: node}),
 		queue: workqueue.NewTypedRateLimitingQueue(
 			workqueue.NewTypedItemExponentialFailureRateLimiter[item](firstRetry, slowestRetry)),
 	}
-	return c
 }
 
 func (c *controller) run(ctx context.Context) error {
@@ -71,18 +68,13 @@ func (c *controller) run(ctx context.Context) error {
 		}
 	}
 	handler := cache.ResourceEventHandlerFuncs{AddFunc: enqueue, UpdateFunc: func(_, updated any) { enqueue(updated) }}
-	for _, informer := range []cache.SharedIndexInformer{
-		c.factory.Core().V1().PersistentVolumeClaims().Informer(), c.factory.Core().V1().PersistentVolumes().Informer(),
-	} {
+	for _, informer := range []cache.SharedIndexInformer{c.claims.Informer, c.volumes.Informer} {
 		if _, err := informer.AddEventHandler(handler); err != nil {
 			return fmt.Errorf("watching: %w", err)
 		}
 	}
-	c.factory.Start(ctx.Done())
-	for kind, synced := range c.factory.WaitForCacheSync(ctx.Done()) {
-		if !synced {
-			return fmt.Errorf("the cache of %v did not sync: %w", kind, context.Cause(ctx))
-		}
+	if err := kube.Start(ctx, c.claims.Informer, c.volumes.Informer, c.classes.Informer); err != nil {
+		return err
 	}
 	klog.InfoS("Watching PVCs and volumes", "node", c.node)
 	// One worker is enough: a node has few volumes, and mkfs takes a fraction of a second.
@@ -110,6 +102,10 @@ func (c *controller) handle(ctx context.Context, next item) error {
 		return c.reclaim(ctx, next.name)
 	}
 	return errors.Join(c.provision(ctx, next), c.resize(ctx, next))
+}
+
+func (c *controller) updateVolume(ctx context.Context, volume *core.PersistentVolume) error {
+	return c.client.Core.Put().Resource(volumeResource).Name(volume.Name).Body(volume).Do(ctx).Error()
 }
 
 // mine reports whether this driver created the volume on this node.

@@ -18,10 +18,10 @@ import (
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc"
-	"k8s.io/client-go/kubernetes"
-	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/klog/v2"
 	registration "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
+
+	"bizra.io/cluster/internal/kube"
 )
 
 // Name is the name of the driver and of the provisioner in its StorageClass.
@@ -53,13 +53,9 @@ func run(ctx context.Context, arguments []string) error {
 	if err := os.MkdirAll(*directory, 0o700); err != nil {
 		return fmt.Errorf("creating the volume directory: %w", err)
 	}
-	config, err := clientcmd.BuildConfigFromFlags("", *kubeconfig)
+	client, err := kube.NewClient(*kubeconfig)
 	if err != nil {
-		return fmt.Errorf("reading %s: %w", *kubeconfig, err)
-	}
-	client, err := kubernetes.NewForConfig(config)
-	if err != nil {
-		return fmt.Errorf("creating an API client: %w", err)
+		return err
 	}
 	store := &imageStore{directory: *directory}
 	socket := filepath.Join(*kubelet, "plugins", Name, "csi.sock")

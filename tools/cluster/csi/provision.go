@@ -26,7 +26,7 @@ const (
 
 // provision creates the volume for a PVC that is pending on this node.
 func (c *controller) provision(ctx context.Context, next item) error {
-	claim, err := c.claims.PersistentVolumeClaims(next.namespace).Get(next.name)
+	claim, err := c.claims.GetIn(next.namespace, next.name)
 	if apierrors.IsNotFound(err) {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (c *controller) provision(ctx context.Context, next item) error {
 		c.events.Eventf(claim, core.EventTypeWarning, "ProvisioningFailed", "creating the image on %s: %v", c.node, err)
 		return fmt.Errorf("creating the image of %s: %w", volume.Name, err)
 	}
-	_, err = c.client.CoreV1().PersistentVolumes().Create(ctx, volume, meta.CreateOptions{})
+	err = c.client.Core.Post().Resource(volumeResource).Body(volume).Do(ctx).Error()
 	if err != nil && !apierrors.IsAlreadyExists(err) {
 		return fmt.Errorf("creating volume %s: %w", volume.Name, err)
 	}
@@ -140,7 +140,7 @@ func (c *controller) reclaim(ctx context.Context, name string) error {
 			return nil
 		}
 		options := meta.DeleteOptions{Preconditions: &meta.Preconditions{UID: &volume.UID}}
-		err := c.client.CoreV1().PersistentVolumes().Delete(ctx, name, options)
+		err := c.client.Core.Delete().Resource(volumeResource).Name(name).Body(&options).Do(ctx).Error()
 		if err != nil && !apierrors.IsNotFound(err) {
 			return fmt.Errorf("deleting volume %s: %w", name, err)
 		}
@@ -157,7 +157,7 @@ func (c *controller) reclaim(ctx context.Context, name string) error {
 	}
 	updated := volume.DeepCopy()
 	updated.Finalizers = slices.DeleteFunc(updated.Finalizers, func(one string) bool { return one == finalizer })
-	_, err = c.client.CoreV1().PersistentVolumes().Update(ctx, updated, meta.UpdateOptions{})
+	err = c.updateVolume(ctx, updated)
 	if err != nil && !apierrors.IsNotFound(err) {
 		return fmt.Errorf("removing the finalizer of volume %s: %w", name, err)
 	}

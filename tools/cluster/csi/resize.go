@@ -7,7 +7,6 @@ import (
 	core "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
-	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/klog/v2"
 )
 
@@ -15,7 +14,7 @@ import (
 // device and the file system in one step, without the kubelet. The file system of an unmounted volume is expanded at
 // the next mount.
 func (c *controller) resize(ctx context.Context, next item) error {
-	claim, err := c.claims.PersistentVolumeClaims(next.namespace).Get(next.name)
+	claim, err := c.claims.GetIn(next.namespace, next.name)
 	if apierrors.IsNotFound(err) {
 		return nil
 	}
@@ -45,7 +44,7 @@ func (c *controller) resize(ctx context.Context, next item) error {
 		}
 		updated := volume.DeepCopy()
 		updated.Spec.Capacity[core.ResourceStorage] = size
-		if _, err := c.client.CoreV1().PersistentVolumes().Update(ctx, updated, meta.UpdateOptions{}); err != nil {
+		if err := c.updateVolume(ctx, updated); err != nil {
 			return fmt.Errorf("writing the new size of %s: %w", volume.Name, err)
 		}
 		c.events.Eventf(claim, core.EventTypeNormal, "VolumeResizeSuccessful", "expanded from %s to %s", capacity.String(), size.String())
@@ -60,7 +59,8 @@ func (c *controller) resize(ctx context.Context, next item) error {
 		updated.Status.Capacity = core.ResourceList{}
 	}
 	updated.Status.Capacity[core.ResourceStorage] = capacity
-	if _, err := c.client.CoreV1().PersistentVolumeClaims(claim.Namespace).UpdateStatus(ctx, updated, meta.UpdateOptions{}); err != nil {
+	request := c.client.Core.Put().Namespace(claim.Namespace).Resource(claimResource).Name(claim.Name).SubResource("status")
+	if err := request.Body(updated).Do(ctx).Error(); err != nil {
 		return fmt.Errorf("writing the new size of PVC %s/%s: %w", claim.Namespace, claim.Name, err)
 	}
 	return nil

@@ -20,12 +20,13 @@ import (
 	"syscall"
 	"time"
 
+	core "k8s.io/api/core/v1"
+	networking "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/client-go/informers"
-	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
-	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/klog/v2"
+
+	"bizra.io/cluster/internal/kube"
 )
 
 const (
@@ -61,22 +62,18 @@ func run(ctx context.Context, arguments []string) error {
 	if err != nil {
 		return fmt.Errorf("--host: %w", err)
 	}
-	config, err := clientcmd.BuildConfigFromFlags("", *kubeconfig)
+	client, err := kube.NewClient(*kubeconfig)
 	if err != nil {
-		return fmt.Errorf("reading %s: %w", *kubeconfig, err)
-	}
-	client, err := kubernetes.NewForConfig(config)
-	if err != nil {
-		return fmt.Errorf("creating an API client: %w", err)
+		return err
 	}
 	return follow(ctx, client, *node, address)
 }
 
 // follow renders and applies the rules after every change, until its context is canceled.
-func follow(ctx context.Context, client kubernetes.Interface, node string, host netip.Addr) error {
-	factory := informers.NewSharedInformerFactory(client, 0)
-	pods, namespaces := factory.Core().V1().Pods(), factory.Core().V1().Namespaces()
-	policies := factory.Networking().V1().NetworkPolicies()
+func follow(ctx context.Context, client *kube.Client, node string, host netip.Addr) error {
+	pods := kube.NewCache(client.Core, "pods", &core.Pod{})
+	namespaces := kube.NewCache(client.Core, "namespaces", &core.Namespace{})
+	policies := kube.NewCache(client.Networking, "networkpolicies", &networking.NetworkPolicy{})
 	changed := make(chan struct{}, 1)
 	notice := func() {
 		select {
@@ -87,13 +84,15 @@ func follow(ctx context.Context, client kubernetes.Interface, node string, host 
 	handler := cache.ResourceEventHandlerFuncs{
 		AddFunc: func(any) { notice() }, UpdateFunc: func(_, _ any) { notice() }, DeleteFunc: func(any) { notice() },
 	}
-	for _, informer := range []cache.SharedIndexInformer{pods.Informer(), namespaces.Informer(), policies.Informer()} {
+	informers := []cache.SharedIndexInformer{pods.Informer, namespaces.Informer, policies.Informer}
+	for _, informer := range informers {
 		if _, err := informer.AddEventHandler(handler); err != nil {
 			return fmt.Errorf("watching: %w", err)
 		}
 	}
-	factory.Start(ctx.Done())
-	factory.WaitForCacheSync(ctx.Done())
+	if err := kube.Start(ctx, informers...); err != nil {
+		return err
+	}
 	notice()
 
 	applied := ""
@@ -106,9 +105,9 @@ func follow(ctx context.Context, client kubernetes.Interface, node string, host 
 		}
 		inputs := Inputs{Node: node, Host: host}
 		// Listing from the caches cannot fail.
-		inputs.Pods, _ = pods.Lister().List(labels.Everything())
-		inputs.Namespaces, _ = namespaces.Lister().List(labels.Everything())
-		inputs.Policies, _ = policies.Lister().List(labels.Everything())
+		inputs.Pods, _ = pods.List(labels.Everything())
+		inputs.Namespaces, _ = namespaces.List(labels.Everything())
+		inputs.Policies, _ = policies.List(labels.Everything())
 		rules := inputs.Render()
 		if rules == applied {
 			continue
