@@ -109,6 +109,7 @@ fi
 JEMALLOC_OVERRIDE = \"$allocator\""
 wanted+='
 OPENSSL_NO_VENDOR = "1"
+ZSTD_SYS_USE_PKG_CONFIG = "1"
 # librdkafka reads only CFLAGS. Other C code reads HOST_CFLAGS after it, and so stays optimized.
 CFLAGS = "-O0 -g0"
 HOST_CFLAGS = "-O2"'

@@ -79,7 +79,7 @@ if [[ -z $base ]]; then
     base=$tag
 fi
 
-# A development build links RocksDB and OpenSSL dynamically, whereas the release build contains them.
+# A development build links RocksDB, OpenSSL and zstd dynamically, whereas the release build contains them.
 mapfile -t libraries < <(ldd "$program" | awk '$2 == "=>" && $1 !~ /^lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+)\.so/ {print $3}')
 if [[ ${#libraries[@]} -gt 0 ]]; then
     mkdir "$work/libraries"
