@@ -28,12 +28,13 @@ common_steps() {
 }
 
 suite_fast() {
-    common_steps
+    # Unit tests that wait for timers or the disk would otherwise leave cores idle.
+    RUST_TEST_THREADS=$((2 * $(nproc))) common_steps
     step sdk-python tests/with.sh -- sdk/python/test.sh
     step simulation "$bin/bizra-sim" --seeds "${SIM_SEEDS:-40}" --require-views 30000 --require-faults 100000 --require-epochs 500
     step simulation-clients "$bin/bizra-sim" clients --seeds 1000
     step faults tests/faults/run.sh "$bin/bizra-node" --kills 8 --cuts 2 --flips 8
-    step api-server tests/with.sh cluster edge -- $cargo_test --test api_server --test campaign --test mutate -- --test-threads 12
+    step api-server tests/with.sh cluster edge -- $cargo_test --test api_server --test campaign --test mutate -- --test-threads 8
     step services tests/with.sh edge postgres kafka prometheus -- $cargo_test --test edge --test projections --test monitoring -- --test-threads 4
     step e2e tests/e2e/test.sh
 }
@@ -62,9 +63,9 @@ suite_all() {
     done
 
     step api-server tests/with.sh cluster edge -- $cargo_test --test api_server --test campaign --test mutate -- \
-        --test-threads 12 --include-ignored --skip argocd:: --skip flux:: --skip upgrade::
-    step api-server-oldest tests/with.sh cluster edge oldest-kubernetes -- $cargo_test --test api_server -- --test-threads 12
-    step api-server-newest env BIZRA_CLUSTER_SOURCE=1 tests/with.sh cluster edge -- $cargo_test --test api_server -- --test-threads 12
+        --test-threads 8 --include-ignored --skip argocd:: --skip flux:: --skip upgrade::
+    step api-server-oldest tests/with.sh cluster edge oldest-kubernetes -- $cargo_test --test api_server -- --test-threads 8
+    step api-server-newest env BIZRA_CLUSTER_SOURCE=1 tests/with.sh cluster edge -- $cargo_test --test api_server -- --test-threads 8
     step upgrade-operator make upgrade-operator
     step planted-operator make planted-operator
     step argocd tests/with.sh cluster edge argocd -- $cargo_test --test api_server -- --ignored argocd::

@@ -14,7 +14,11 @@ provide() {
 
 while [[ $1 != -- ]]; do
     case $1 in
-        cluster) provide BIZRA_CLUSTER_BIN tools/cluster/build.sh ;;
+        cluster)
+            provide BIZRA_CLUSTER_BIN tools/cluster/build.sh
+            # The API server takes about half of these tests' CPU time. Let it collect garbage less often.
+            export GOGC=${GOGC:-400} GOMEMLIMIT=${GOMEMLIMIT:-2GiB}
+            ;;
         edge) provide BIZRA_EDGE_BIN tests/edge/build.sh ;;
         hydra) provide BIZRA_HYDRA tests/edge/hydra/build.sh ;;
         argocd | flux) provide "BIZRA_${1^^}" "tests/$1/build.sh" ;;
