@@ -23,8 +23,8 @@ fn blocks() -> Vec<Vec<String>> {
 #[test]
 fn every_command_of_the_readme_works_as_written() {
     let directory = tempfile::tempdir().unwrap();
-    let devnets = from_root("devnet");
-    let had_devnet = devnets.exists();
+    // The user's own devnet must stay unchanged, and its genesis may be too old for the light client.
+    let chain = directory.path().join("devnet");
     let blocks = blocks();
     let [start, devnet, demo] = blocks.as_slice() else {
         panic!("unexpected command blocks in the README: {blocks:#?}")
@@ -35,19 +35,16 @@ fn every_command_of_the_readme_works_as_written() {
 
     let mut first = Shell::open(directory.path(), "first");
     assert!(first.run(check).contains("This machine is ready"));
-    first.write(run_devnet);
+    first.write(&format!("DIR='{}' {run_devnet}", chain.display()));
     first.wait("finalised", Duration::from_mins(10));
     let mut second = Shell::open(directory.path(), "second");
     for command in devnet {
-        second.run(command);
+        second.run(&command.replace(" devnet/", &format!(" '{}'/", chain.display())));
     }
     let output = second.output();
     assert!(output.contains("Applied at height") && output.contains("\"height\""), "{output}");
     drop(second);
     drop(first);
-    if !had_devnet {
-        std::fs::remove_dir_all(devnets).unwrap();
-    }
 
     let mut first = Shell::open(directory.path(), "demo");
     assert!(first.run(run_demo).contains("failed      0"));
