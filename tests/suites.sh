@@ -28,8 +28,7 @@ common_steps() {
 }
 
 suite_fast() {
-    # Unit tests that wait for timers or the disk would otherwise leave cores idle.
-    RUST_TEST_THREADS=$((2 * $(nproc))) common_steps
+    common_steps
     step sdk-python tests/with.sh -- sdk/python/test.sh
     step simulation "$bin/bizra-sim" --seeds "${SIM_SEEDS:-40}" --require-views 30000 --require-faults 100000 --require-epochs 500
     step simulation-clients "$bin/bizra-sim" clients --seeds 1000
