@@ -6,11 +6,10 @@ use bizra_simplex::Protocol;
 use bizra_simulator::campaign::{self, COVERING_SEEDS};
 use bizra_simulator::{Behavior, ChangeKind, Fault, Scenario, Trace};
 
-/// The size of a short campaign. `make test-all` also runs a long one, which requires every kind of fault to occur.
+/// The size of a short campaign. `make test` also runs a longer one, which requires every kind of fault to occur.
 const SEEDS: u64 = 40;
 
 #[test]
-#[ignore = "repeats the seeds of the simulation step to check their coverage; make test-all runs it"]
 fn no_invariant_is_violated() {
     let campaign = campaign::run(1, SEEDS, 2);
     println!("{}", campaign.totals());
