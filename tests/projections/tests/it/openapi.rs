@@ -18,6 +18,8 @@ async fn the_rest_api_conforms_to_its_description() {
     wait_for_write(&[port]);
     let mut fuzzer = Command::new("python3");
     fuzzer.env("PYTHONPATH", named("BIZRA_SCHEMATHESIS")).arg(named("BIZRA_SCHEMATHESIS").join("bin/st"));
+    fuzzer.env("SCHEMATHESIS_HOOKS", concat!(env!("CARGO_MANIFEST_DIR"), "/schemathesis_hooks.py"));
+    fuzzer.env("PYTHONDONTWRITEBYTECODE", "1");
     fuzzer.args(["--config-file", concat!(env!("CARGO_MANIFEST_DIR"), "/schemathesis.toml"), "run"]);
     let output = fuzzer.arg(format!("{}/v1/openapi.json", chain.rest(4))).current_dir(folder.path()).output().unwrap();
     let [report, errors] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
