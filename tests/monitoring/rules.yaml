@@ -308,3 +308,27 @@ tests:
       - expr: 'round(bizra:transaction_cost:rate5m * 1e9)'
         eval_time: 20m
         exp_samples: [{labels: '{namespace="a",network="n"}', value: 1100}]
+
+  - name: the delays that tests with real faults shorten
+    interval: 30s
+    input_series:
+      - {series: 'bizra_volume_low{namespace="a",network="n",pod="n-v0"}', values: 1x40}
+      - {series: 'bizra_volume_until_full_seconds{namespace="a",network="n",pod="n-v0"}', values: 60x40}
+      - {series: 'bizra_power{namespace="a",network="n",pod="n-v0"}', values: 1x40}
+      - {series: 'bizra_total_power{namespace="a",network="n",pod="n-v0"}', values: 4x40}
+      - {series: 'bizra_peering_available_power{namespace="a",network="n",pod="n-v0"}', values: 3x40}
+      - {series: 'bizra_operator_trouble{namespace="a",network="n",condition="QuorumSafe"}', values: 1x40}
+      - {series: 'bizra_certificate_not_after_seconds{namespace="a",network="n",pod="n-v0"}', values: 86400x40}
+      - {series: 'bizra_projection_lag_seconds{namespace="a",network="n",pod="n-postgres"}', values: 61x40}
+    promql_expr_test:
+      # The minute in which each alert first fired.
+      - expr: 'min by (alertname) (min_over_time(timestamp(ALERTS{alertstate="firing"})[20m:1m])) / 60'
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="BizraVolumeLow"}', value: 1}
+          - {labels: '{alertname="BizraVolumeFilling"}', value: 2}
+          - {labels: '{alertname="BizraChainNoMargin"}', value: 5}
+          - {labels: '{alertname="BizraQuorumLost"}', value: 5}
+          - {labels: '{alertname="BizraCertificateExpiring"}', value: 10}
+          - {labels: '{alertname="BizraOperatorAbsent"}', value: 15}
+          - {labels: '{alertname="BizraProjectionBehind"}', value: 15}

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use bizra_monitoring_tests::{Alertmanager, Prometheus};
+use bizra_monitoring_tests::{Alertmanager, Prometheus, Rules};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::DeleteParams;
 use serde_json::{Value, json};
@@ -29,6 +29,7 @@ pub fn large_storage() -> Value {
 /// Starts a Prometheus that scrapes all targets at this interval and optionally notifies an Alertmanager.
 pub async fn start_prometheus(
     interval: &str,
+    rules: Rules,
     alertmanager: Option<&Alertmanager>,
 ) -> Result<Prometheus, ScenarioError> {
     let chart = from_root("charts/bizra-operator").display().to_string();
@@ -44,7 +45,7 @@ pub async fn start_prometheus(
         // Outside a pod, Prometheus needs a kubeconfig to find the API server.
         job["kubernetes_sd_configs"][0]["kubeconfig_file"] = json!(std::env::var("KUBECONFIG").unwrap());
     }
-    Ok(Prometheus::start_with_scrape_configs(&configuration["scrape_configs"], interval, alertmanager))
+    Ok(Prometheus::start_with_scrape_configs(&configuration["scrape_configs"], interval, rules, alertmanager))
 }
 
 /// Creates a network of four validators that any Prometheus may scrape.

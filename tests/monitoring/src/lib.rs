@@ -6,7 +6,7 @@ pub mod dashboard;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use bizra_test_support::{Process, free_port, http::is_ok, named, wait};
 use serde_json::{Value, json};
@@ -17,6 +17,32 @@ pub const FILES: &str = "../../charts/bizra-operator/files/monitoring";
 /// Returns the path of a binary in the Prometheus distribution.
 pub fn program(name: &str) -> PathBuf {
     named("BIZRA_PROMETHEUS").join(name)
+}
+
+/// How long a condition must hold before its alert fires, with [`Rules::Shortened`].
+pub const SHORT_DELAY: Duration = Duration::from_secs(15);
+
+/// The durations in the rules that a server evaluates.
+#[derive(Clone, Copy, Debug)]
+pub enum Rules {
+    /// The chart's unmodified rules.
+    Shipped,
+    /// Every `for` is [`SHORT_DELAY`], and five-minute windows last one minute. The rule tests use the real durations.
+    Shortened,
+}
+
+impl Rules {
+    fn text(self) -> String {
+        let shipped = fs::read_to_string(format!("{FILES}/rules.yaml")).unwrap();
+        let shorten = |line: &str| match line.split_once("  for: ") {
+            Some((indent, _)) => format!("{indent}  for: {}s", SHORT_DELAY.as_secs()),
+            None => line.replace("[5m]", "[1m]"),
+        };
+        match self {
+            Self::Shipped => shipped,
+            Self::Shortened => shipped.lines().map(shorten).collect::<Vec<_>>().join("\n"),
+        }
+    }
 }
 
 /// A running Prometheus server that evaluates the chart's rules.
@@ -34,7 +60,8 @@ impl Prometheus {
             json!({"targets": [format!("127.0.0.1:{port}")], "labels": labels})
         };
         let nodes: Vec<Value> = validators.iter().enumerate().map(node).collect();
-        Self::start_with_scrape_configs(&json!([{"job_name": "bizra-node", "static_configs": nodes}]), "1s", None)
+        let scrape_configs = json!([{"job_name": "bizra-node", "static_configs": nodes}]);
+        Self::start_with_scrape_configs(&scrape_configs, "1s", Rules::Shipped, None)
     }
 
     /// Starts a server with these `scrape_configs`. It scrapes and evaluates rules every `interval`, and sends alerts
@@ -42,6 +69,7 @@ impl Prometheus {
     pub fn start_with_scrape_configs(
         scrape_configs: &Value,
         interval: &str,
+        rules: Rules,
         alertmanager: Option<&Alertmanager>,
     ) -> Self {
         let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
@@ -49,11 +77,11 @@ impl Prometheus {
         let prices = ["cpu_hour", "memory_gib_hour", "storage_gib_hour"].map(price);
         let prices = json!({"groups": [{"name": "bizra-prices", "rules": prices}]});
         fs::write(folder.path().join("prices.yaml"), prices.to_string()).unwrap();
-        let rules = fs::canonicalize(FILES).unwrap().join("rules.yaml");
+        fs::write(folder.path().join("rules.yaml"), rules.text()).unwrap();
         let managers: Vec<String> = alertmanager.iter().map(|manager| format!("127.0.0.1:{}", manager.port)).collect();
         let configuration = json!({
             "global": {"scrape_interval": interval, "evaluation_interval": interval},
-            "rule_files": [rules, "prices.yaml"],
+            "rule_files": ["rules.yaml", "prices.yaml"],
             "scrape_configs": scrape_configs,
             "alerting": {"alertmanagers": [{"static_configs": [{"targets": managers}]}]},
         });

@@ -1,6 +1,6 @@
 //! A real Prometheus, configured as in `docs/monitoring.md`, and a real Alertmanager monitor networks in the cluster.
 //! No alert fires for a healthy network under load. Each fault that needs manual repair fires its alert in time, and
-//! the alert resolves after the repair.
+//! the alert resolves after the repair. The faults are observed through rules with shortened durations.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -13,7 +13,7 @@ use bizra_e2e::{
     volume::Volume,
     watch::{large_storage, monitored_network, start_prometheus, take_down},
 };
-use bizra_monitoring_tests::{Alertmanager, Prometheus};
+use bizra_monitoring_tests::{Alertmanager, Prometheus, Rules, SHORT_DELAY};
 use bizra_operator::{
     api::{BizraNode, Network},
     certificates::{CertificateAuthority, NodeNames},
@@ -32,13 +32,13 @@ type Outcome = Result<(), ScenarioError>;
 const INTERVAL: &str = "15s";
 /// Time for a change to be scraped, evaluated and sent to Alertmanager.
 const DELAY: Duration = Duration::from_secs(75);
-/// Time for an alert with a five-minute window to resolve.
+/// Timeout for an alert to resolve.
 const RESOLVE_TIMEOUT: Duration = Duration::from_mins(8);
 
 const DAY: u64 = 86_400;
 
-/// An expected alert: its name, one of its labels, and the rule's delay in minutes.
-type Expected<'a> = (&'a str, (&'a str, &'a str), u64);
+/// An expected alert: its name, one of its labels, and the rule's delay.
+type Expected<'a> = (&'a str, (&'a str, &'a str), Duration);
 
 /// The running Alertmanager and Prometheus.
 struct Alerting {
@@ -47,9 +47,9 @@ struct Alerting {
 }
 
 impl Alerting {
-    async fn start() -> Result<Self, ScenarioError> {
+    async fn start(rules: Rules) -> Result<Self, ScenarioError> {
         let alertmanager = Alertmanager::start();
-        let prometheus = start_prometheus(INTERVAL, Some(&alertmanager)).await?;
+        let prometheus = start_prometheus(INTERVAL, rules, Some(&alertmanager)).await?;
         Ok(Self { alertmanager, _prometheus: prometheus })
     }
 
@@ -66,9 +66,9 @@ impl Alerting {
             missing.retain(|alert| {
                 let is_firing = self.has(alert);
                 if is_firing {
-                    println!("{} fired after {} s; the rule's delay is {} min", alert.0, took.as_secs(), alert.2);
+                    println!("{} fired after {} s; the rule's delay is {:?}", alert.0, took.as_secs(), alert.2);
                 }
-                let latest = Duration::from_mins(alert.2) + DELAY;
+                let latest = alert.2 + DELAY;
                 assert!(is_firing || took < latest, "no {alert:?} after {took:?}: {:#?}", self.alertmanager.alerts());
                 !is_firing
             });
@@ -111,23 +111,25 @@ async fn age_certificate(scenario: &Scenario, node: &str) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "half an hour and QUIET minutes; make test-all runs it"]
+#[ignore = "takes ten minutes and QUIET minutes; make test-all runs it"]
 async fn each_fault_fires_its_alert_in_time_and_a_healthy_network_fires_none() -> Outcome {
     let quiet: u64 = std::env::var("QUIET").ok().and_then(|minutes| minutes.parse().ok()).unwrap_or(60);
     let (steady, halting) = (monitored_network("alerts-steady").await?, monitored_network("alerts-halting").await?);
     steady.apply_readers(json!({"replicas": 1, "storage": large_storage()})).await?;
     steady.wait_node_ready("readers-0", 120).await?;
-    let watch = Alerting::start().await?;
+    // Only the real delays keep brief, harmless conditions from firing alerts.
+    let (shipped, watch) = (Alerting::start(Rules::Shipped).await?, Alerting::start(Rules::Shortened).await?);
 
     let load = Traffic::start(&steady.service_urls(NETWORK, "grpc").await?);
     let end = Instant::now() + Duration::from_mins(quiet);
     while Instant::now() < end {
         tokio::time::sleep(Duration::from_secs(15)).await;
-        let alerts = watch.alertmanager.alerts();
+        let alerts = shipped.alertmanager.alerts();
         assert!(alerts.is_empty(), "{:?} before the end of the quiet time: {alerts:#?}", end - Instant::now());
     }
     println!("no alert in {quiet} min, {} transactions applied", load.tally().applied);
     load.stop();
+    drop(shipped);
 
     let (first, second) = (steady.namespace.as_str(), halting.namespace.as_str());
     let started = Instant::now();
@@ -135,11 +137,11 @@ async fn each_fault_fires_its_alert_in_time_and_a_healthy_network_fires_none() -
     let volume = Volume::of(&Process::of_pod(&steady.pod_uid("readers-0").await?, "bizra-node")?);
     volume.leave(4)?;
     let faults = [
-        ("BizraChainUnavailable", ("namespace", second), 0),
-        ("BizraQuorumLost", ("namespace", second), 5),
-        ("BizraChainNoMargin", ("namespace", first), 5),
-        ("BizraVolumeLow", ("pod", "readers-0"), 1),
-        ("BizraVolumeFilling", ("pod", "readers-0"), 2),
+        ("BizraChainUnavailable", ("namespace", second), Duration::ZERO),
+        ("BizraQuorumLost", ("namespace", second), SHORT_DELAY),
+        ("BizraChainNoMargin", ("namespace", first), SHORT_DELAY),
+        ("BizraVolumeLow", ("pod", "readers-0"), SHORT_DELAY),
+        ("BizraVolumeFilling", ("pod", "readers-0"), SHORT_DELAY),
     ];
     watch.wait_firing(started, &faults).await;
     drop(cordons);
@@ -149,8 +151,10 @@ async fn each_fault_fires_its_alert_in_time_and_a_healthy_network_fires_none() -
     let started = Instant::now();
     operator::scale(&steady, 0).await?;
     age_certificate(&steady, "readers-0").await?;
-    let faults =
-        [("BizraCertificateExpiring", ("pod", "readers-0"), 10), ("BizraOperatorAbsent", ("severity", "warning"), 15)];
+    let faults = [
+        ("BizraCertificateExpiring", ("pod", "readers-0"), SHORT_DELAY),
+        ("BizraOperatorAbsent", ("severity", "warning"), SHORT_DELAY),
+    ];
     // A ConfigMap update reaches the pods within 90 seconds.
     watch.wait_firing(started + Duration::from_secs(90), &faults).await;
     operator::scale(&steady, 1).await?;

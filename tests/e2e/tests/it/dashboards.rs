@@ -12,7 +12,10 @@ use bizra_e2e::{
     watch::{monitored_network, start_prometheus, take_down},
 };
 use bizra_edge::Client;
-use bizra_monitoring_tests::dashboard::{draw, read};
+use bizra_monitoring_tests::{
+    Rules,
+    dashboard::{draw, read},
+};
 use serde_json::json;
 
 /// The time range of the dashboards.
@@ -24,7 +27,7 @@ async fn every_dashboard_panel_has_data_for_a_running_network() -> Result<(), Sc
     let scenario = monitored_network("dashboards").await?;
     scenario.apply_readers(json!({"replicas": 1})).await?;
     scenario.wait_node_ready("readers-0", 120).await?;
-    let prometheus = start_prometheus("5s", None).await?;
+    let prometheus = start_prometheus("5s", Rules::Shipped, None).await?;
     let started = Instant::now();
     let load = Traffic::start(&scenario.service_urls(NETWORK, "grpc").await?);
     // Send one transaction that is rejected.

@@ -9,11 +9,6 @@ use bizra_projections::Chain;
 use bizra_test_support::wait;
 use serde_json::Value;
 
-/// Alerts that a slow machine or a full disk raises correctly. `make e2e-alerts` checks that a healthy network fires
-/// none of them.
-const MACHINE_DEPENDENT_ALERTS: &str =
-    "BizraSlowFinality|BizraChainUnavailable|BizraChainErrorBudget|BizraVolumeFilling";
-
 /// The expressions of a dashboard's panels.
 pub(crate) fn expressions(dashboard: &str) -> Vec<String> {
     dashboard::read(dashboard, "default")
@@ -65,6 +60,53 @@ fn rules_and_dashboards_query_only_existing_metrics() {
     assert!(unknown.is_empty(), "docs/reference/metrics.md has no {unknown:?}");
 }
 
+/// Returns an expression for the growth of a counter. Unlike the rules, it does not use `rate`.
+fn growth(counter: &str, window: &str) -> String {
+    format!("(max_over_time({counter}[{window}]) - min_over_time({counter}[{window}]))")
+}
+
+/// Returns an expression for the share of transactions that were slow or dropped, according to the raw counters.
+fn slow_share() -> String {
+    let [fast, finalized, dropped] =
+        [r#"finality_seconds_bucket{le="0.5"}"#, "finality_seconds_count", "released_total"]
+            .map(|name| format!("sum{}", growth(&format!("bizra_transaction_{name}"), "5m")));
+    format!("(({finalized} - {fast} + {dropped}) / ({finalized} + {dropped}))")
+}
+
+/// Returns an expression for the share of a window in which all nodes counted a stall or missed scrapes.
+fn unavailable_share(seconds: u32) -> String {
+    let stalled = growth("bizra_consensus_stalled_seconds_total", &format!("{seconds}s"));
+    format!("clamp_min(min{stalled} / {seconds}, scalar(1 - max(avg_over_time(up[{seconds}s]))))")
+}
+
+/// Returns queries that have a result if the recorded ratios agree with the raw counters, at any speed of the machine.
+/// The tolerances allow for the extrapolation in `rate`.
+fn ratio_checks() -> [String; 4] {
+    let stalled = growth("bizra_consensus_stalled_seconds_total", "5m");
+    [
+        // With fewer samples, a wrong ratio could be within the tolerance.
+        "min(changes(bizra_transaction_finality_seconds_count[5m])) >= 10".to_owned(),
+        format!("abs((bizra:slow:ratio_rate5m < 1) - scalar({})) < 0.02", slow_share()),
+        format!("abs((bizra:unavailable:ratio_rate5m < 1) - scalar({})) < 0.003", unavailable_share(300)),
+        // A second in which a node finalized transactions is not a stall.
+        format!(
+            "min(count_over_time(up[5m:1s]) - changes(bizra_transaction_finality_seconds_count[5m]) - {stalled}) >= 0"
+        ),
+    ]
+}
+
+/// Returns a query for the alerts that the raw counters do not justify. A busy machine can be slow or stall. No operator
+/// runs, and the volume alert depends on the machine's disk.
+fn false_alerts() -> String {
+    format!(
+        r#"ALERTS{{alertname!~"BizraOperatorAbsent|BizraVolumeFilling"}}
+        unless (ALERTS{{alertname="BizraSlowFinality"}} and on () {} > 0.1)
+        unless (ALERTS{{alertname=~"BizraChainUnavailable|BizraChainErrorBudget"}} and on () {} > 0)"#,
+        slow_share(),
+        unavailable_share(3_600)
+    )
+}
+
 #[test]
 fn a_healthy_network_fills_every_panel_and_raises_no_alert() {
     let bucket = tempfile::tempdir().unwrap();
@@ -77,16 +119,12 @@ fn a_healthy_network_fills_every_panel_and_raises_no_alert() {
     let refused =
         bizra_test_support::http::post(chain.rest_port(0), "/v1/transactions", &headers, b"no transaction").unwrap();
     assert_eq!(refused.0, 400, "{refused:?}");
-    for expression in ["network", "node"].into_iter().flat_map(expressions) {
+    let panels = ["network", "node"].into_iter().flat_map(expressions);
+    let records = rules().into_iter().filter_map(|rule| rule["record"].as_str().map(str::to_owned));
+    for expression in panels.chain(records).chain(ratio_checks()) {
         wait(&expression, || (!prometheus.ask(&expression).is_empty()).then_some(()));
     }
-    for record in rules().iter().filter_map(|rule| rule["record"].as_str()) {
-        wait(record, || (!prometheus.ask(record).is_empty()).then_some(()));
-    }
-    for ratio in ["bizra:slow:ratio_rate5m < 1", "bizra:unavailable:ratio_rate5m < 1"] {
-        wait(ratio, || (!prometheus.ask(ratio).is_empty()).then_some(()));
-    }
-    let query = format!(r#"ALERTS{{alertname!~"BizraOperatorAbsent|{MACHINE_DEPENDENT_ALERTS}"}}"#);
+    let query = false_alerts();
     let alerts = || prometheus.ask(&query);
     // A node may lag briefly on a busy machine. Only an alert that persists would page an administrator.
     for alert in alerts() {

@@ -1,17 +1,17 @@
-//! Stops every kind of store under its projection, while a real Prometheus evaluates the chart's unmodified rules.
+//! Stops every kind of store under its projection, while a real Prometheus evaluates the chart's shortened rules.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bizra_monitoring_tests::Prometheus;
+use bizra_monitoring_tests::{Prometheus, Rules, SHORT_DELAY};
 use bizra_projections::{Chain, Kafka, Postgres, cassandra, mongodb, redis, wait_for_cause, wait_for_write};
 use bizra_test_support::{Progress, wait};
 use serde_json::json;
 
 use crate::stores::create_keyspace;
 
-/// The delay that `docs/monitoring.md` promises, and an allowance for scrapes and evaluations.
-const ALERT_DELAY_MAX_SECONDS: f64 = 16.0 * 60.0 + 30.0;
+/// The rule's threshold, its delay, and an allowance for scrapes and evaluations.
+const ALERT_DELAY_MAX_SECONDS: f64 = 60.0 + SHORT_DELAY.as_secs_f64() + 30.0;
 
 /// The value of each series, by its label `pod`.
 fn by_pod(prometheus: &Prometheus, expression: &str) -> BTreeMap<String, f64> {
@@ -21,7 +21,7 @@ fn by_pod(prometheus: &Prometheus, expression: &str) -> BTreeMap<String, f64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "takes 20 minutes; make test-all runs it"]
+#[ignore = "needs all five stores; make test-all runs it"]
 async fn the_alert_fires_while_a_store_is_down_and_the_projection_names_the_cause() {
     let (chain, mut postgres, mut kafka) = (Chain::start(), Postgres::start(), Kafka::start("devnet"));
     let mut others = [cassandra(None), mongodb(None), redis(None)];
@@ -42,7 +42,7 @@ async fn the_alert_fires_while_a_store_is_down_and_the_projection_names_the_caus
         .each_ref()
         .map(|(store, port, _)| json!({"targets": [format!("127.0.0.1:{port}")], "labels": {"pod": store}}));
     let scrape_configs = json!([{"job_name": "bizra-projection", "static_configs": targets}]);
-    let prometheus = Prometheus::start_with_scrape_configs(&scrape_configs, "5s", None);
+    let prometheus = Prometheus::start_with_scrape_configs(&scrape_configs, "5s", Rules::Shortened, None);
     let all_are_current = || (by_pod(&prometheus, "bizra_projection_lag_seconds < 10").len() == 5).then_some(());
     wait("all projections to be current", all_are_current);
 
