@@ -39,6 +39,19 @@ enum Mode {
     Default,
     /// Another file fills one volume. Its validator exits with `VolumeFull`, and returns once it is removed.
     Foreign,
+    /// Validators keep as much as fits, but the epochs that they must keep do not fit. They reject transfers, and
+    /// recover after expansion.
+    Undersized,
+}
+
+impl Mode {
+    /// Blocks per epoch. A node keeps three to five epochs whatever its retention.
+    fn epoch_blocks(self) -> u64 {
+        match self {
+            Self::Fit | Self::Archive | Self::Default | Self::Foreign => 128,
+            Self::Undersized => 16_384,
+        }
+    }
 }
 
 /// Run validators on small file systems until they are full. Needs root.
@@ -108,6 +121,13 @@ impl FullArgs {
             }
             Mode::Default => self.fill_and_recover(&mut network, &mut verdicts)?,
             Mode::Foreign => fill_with_another_file(&mut network, &mut verdicts)?,
+            Mode::Undersized => {
+                (0..VALIDATORS).try_for_each(|node| keep_what_fits(&mut network, node))?;
+                network.start()?;
+                fill_with_transfers(&mut network, &mut verdicts)?;
+                network.volumes.iter().try_for_each(|volume| volume.grow(2 * self.bytes()))?;
+                recovers(&mut network, &mut verdicts, "the volumes were expanded")?;
+            }
         }
         let seen = network.seen();
         let text = format!("longest gap between blocks: {:.1?} (at most {GAP_MAX:?})", seen.longest_gap);
@@ -167,10 +187,10 @@ fn keep_what_fits(network: &mut SmallNetwork<'_>, node: usize) -> Result<(), Fau
     network.configure(node, |configuration| configuration.retention = RetentionConfiguration::FIT)
 }
 
-/// Sends transfers until none is applied any more.
+/// Sends transfers until none is applied any more. Pruning fails the check, because the volumes would never fill.
 fn fill_with_transfers(network: &mut SmallNetwork<'_>, verdicts: &mut Verdicts) -> Result<(), FaultError> {
     let mut round = network.load()?;
-    while round.applied > 0 {
+    while round.applied > 0 && network.oldest(0) <= 1 {
         round = network.load()?;
     }
     let is_clear = round.rejected.get("VolumeLow") == Some(&round.offered);

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use bizra_node::cli::load::{Summary, genesis_accounts};
 use bizra_node::configuration::Configuration;
 use bizra_node::storage::Space;
+use bizra_node_cli::load::{Summary, genesis_accounts};
 use bizra_test_support::http;
 
 use super::FullArgs;
@@ -19,9 +19,6 @@ use crate::volume::GrowingVolume;
 use crate::{FaultError, VALIDATORS, load};
 
 const ACCOUNTS: u32 = 2_000;
-
-/// Blocks per epoch. A node keeps up to five epochs whatever its retention, and they must fit on the small volumes.
-const EPOCH_BLOCKS: u64 = 128;
 
 /// Duration of one run of the load generator, in seconds.
 const ROUND_SECONDS: u32 = 10;
@@ -64,7 +61,7 @@ impl<'a> SmallNetwork<'a> {
         let make = |path: &PathBuf| GrowingVolume::make(path, arguments.filesystem, arguments.bytes(), &mut leftovers);
         let volumes = data.iter().map(make).collect::<Result<_, _>>()?;
         let accounts = genesis_accounts("bizra", ACCOUNTS, 1 << 40);
-        let layout = Layout::with_epochs(&root, &data, arguments.base_port, accounts, EPOCH_BLOCKS)?;
+        let layout = Layout::with_epochs(&root, &data, arguments.base_port, accounts, arguments.mode.epoch_blocks())?;
         let nodes = layout.nodes.iter().map(|files| Node::new(arguments.node.clone(), files.clone())).collect();
         Ok(Self { arguments, interrupted, root, layout, nodes, volumes, seen: Arc::default(), leftovers })
     }
