@@ -1,15 +1,18 @@
-//! Tests the operator's reports on hosts and zones. The API server's admission control supplies the zone of each pod.
+//! Tests the operator's reports on hosts and zones. The operator reads the zone from a label of each pod.
 
 use bizra_operator::{
     api::{Network, condition},
     domain::conditions::find,
 };
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     kubelet::Kubelet,
     scenario::{Scenario, eventually},
 };
 use k8s_openapi::api::core::v1::{Node, Pod};
-use kube::{Api, api::PostParams};
+use kube::{
+    Api,
+    api::{Patch, PatchParams, PostParams},
+};
 use serde_json::{Value, json};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -44,13 +47,19 @@ async fn a_host_or_zone_with_a_third_of_the_power_is_reported() {
     assert_eq!(find(&network.status.unwrap().conditions, condition::POWER_CONCENTRATED), None, "a quarter each");
 
     bind("demo-v3", "placement-a").await;
-    let knows_zones = scenario.has_kubernetes(35).await;
-    let message = eventually("the host is reported", || async {
+    // From Kubernetes 1.35, the binding must copy the zone from the host's label. An older server leaves that to the test.
+    if !scenario.has_kubernetes(35).await {
+        let zone = Patch::Merge(json!({"metadata": {"labels": {"topology.kubernetes.io/zone": "east"}}}));
+        for pod in ["demo-v0", "demo-v3"] {
+            scenario.api::<Pod>().patch(pod, &PatchParams::default(), &zone).await.unwrap();
+        }
+        scenario.reconcile("demo").await;
+    }
+    let message = eventually("the host and the zone are reported", || async {
         let reported = scenario.api::<Network>().get("demo").await.unwrap().status.unwrap().conditions;
         let found = find(&reported, condition::POWER_CONCENTRATED).ok_or("no condition")?;
         assert_eq!((found.status.as_str(), found.reason.as_str()), ("True", "HostHoldsThird"));
-        // The binding copies the zone from the host's label.
-        if found.message.contains("zone east") || !knows_zones { Ok(found.message.clone()) } else { Err("no zone yet") }
+        if found.message.contains("zone east") { Ok(found.message.clone()) } else { Err("no zone yet") }
     })
     .await;
     assert!(message.contains("host placement-a with power 2 of 4 (demo-v0, demo-v3)"), "{message}");
