@@ -126,7 +126,7 @@ fn a_stuck_image_and_a_paused_operator_violate_no_property() {
 }
 
 #[test]
-#[ignore = "explores eight models for SECONDS_EACH seconds each; make test-all runs it"]
+#[ignore = "explores eight models for SECONDS_EACH seconds each; make model-operator runs it"]
 fn no_interleaving_violates_a_property_within_wider_bounds() {
     use Image::{Broken, First, Second, Stuck};
     let seconds = std::env::var("SECONDS_EACH").ok().and_then(|seconds| seconds.parse().ok()).unwrap_or(120);

@@ -162,7 +162,7 @@ async fn run_scenario(name: &str, rate: u32, few: i32, many: i32) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "takes minutes; make test-all runs it"]
+#[ignore = "only for IPv6, because the larger scenario covers IPv4; make test-all runs it"]
 async fn payments_are_finalized_exactly_once_while_components_behind_a_gateway_fail() -> Outcome {
     run_scenario("gateway", 100, 2, 2).await
 }
