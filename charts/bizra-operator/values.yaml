@@ -15,11 +15,15 @@ image:
   tag: dev
   digest: ""
   pullPolicy: IfNotPresent
+# Registry credentials for the operator and the backup verifications, in the release's namespace: [{name: registry}].
 imagePullSecrets: []
 
 # Image for nodes whose spec has no image, such as "registry/bizra:1.0". If empty, nodes use the operator image.
 # Existing networks keep the default that they were created with.
 defaultNodeImage: ""
+# Registry credentials for the nodes, gateways and projections whose spec lists none: [{name: registry}]. The operator
+# does not copy Secrets, so create them in each namespace that has a Network. See docs/install.md.
+defaultImagePullSecrets: []
 
 # Namespaces to watch. If empty, the operator watches all namespaces. Otherwise, it gets a Role in each listed namespace
 # instead of a ClusterRole.

@@ -31,7 +31,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          # This image contains both the operator and the node.
+          # This image also contains the node, and is the default for nodes unless BIZRA_DEFAULT_NODE_IMAGE is set.
           image: localhost/bizra:dev
           imagePullPolicy: IfNotPresent
           command: [bizra-operator, run]
@@ -48,8 +48,6 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
-            - name: BIZRA_DEFAULT_NODE_IMAGE
-              value: localhost/bizra:dev
           ports:
             - name: http
               containerPort: 8080

@@ -16,6 +16,7 @@ use kube::Client;
 use crate::{
     api::{BizraNode, Network, NodePool, Validator, definitions, reference},
     controllers::{Settings, bizra_node::heal::HealingLimits, is_installed},
+    default_image,
     ledger::OwnerSeed,
     metrics::Metrics,
     operator::{LEASE, operate},
@@ -42,7 +43,7 @@ pub struct CommandLine {
 #[derive(Subcommand)]
 enum Command {
     /// Run the operator.
-    Run(RunArguments),
+    Run(Box<RunArguments>),
     /// Write the CRDs as YAML, one file per kind.
     Crds {
         /// Directory to write to.
@@ -100,9 +101,13 @@ struct RunArguments {
     /// Source of the user and group IDs of the pods that the operator creates.
     #[arg(long, env = "BIZRA_POD_IDS", value_enum, default_value = "Fixed")]
     pod_ids: PodIds,
-    /// Image for nodes that do not specify one.
-    #[arg(long, env = "BIZRA_DEFAULT_NODE_IMAGE", default_value = "localhost/bizra:dev")]
-    default_node_image: String,
+    /// Image for nodes that do not specify one; defaults to the image of this pod, or to `localhost/bizra:dev` without
+    /// `--pod-ip`.
+    #[arg(long, env = "BIZRA_DEFAULT_NODE_IMAGE")]
+    default_node_image: Option<String>,
+    /// Comma-separated image pull Secrets for pods whose spec lists none; they must exist in each pod's namespace.
+    #[arg(long, env = "BIZRA_DEFAULT_IMAGE_PULL_SECRETS", value_delimiter = ',', value_name = "NAME")]
+    default_image_pull_secrets: Vec<String>,
     /// Interval at which heights are written to a status if nothing else changed, in seconds.
     #[arg(long, env = "BIZRA_STATUS_INTERVAL_SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
     status_interval_seconds: u64,
@@ -136,7 +141,7 @@ impl CommandLine {
             Command::Reference { out } => write_reference(&out),
             Command::Metrics => write_metrics(),
             Command::OwnerKey { validator } => write_owner_key(&validator),
-            Command::Run(arguments) => run(arguments),
+            Command::Run(arguments) => run(*arguments),
         };
         match result {
             Ok(()) => ExitCode::SUCCESS,
@@ -210,6 +215,11 @@ async fn lead(
     metrics: Metrics,
     health: Health,
 ) -> Result<(), Failure> {
+    let node_image = match (&arguments.default_node_image, arguments.pod_ip) {
+        (Some(image), _) => image.clone(),
+        (None, Some(_)) => default_image::of_pod(&client, &arguments.operator_namespace, &arguments.identity).await?,
+        (None, None) => default_image::DEVELOPMENT.to_owned(),
+    };
     let begin = async {
         wait_for_kinds(&client, &arguments.namespaces).await;
         wait_for_fields(&client, &metrics, &health).await?;
@@ -233,7 +243,12 @@ async fn lead(
 
     let settings = Settings {
         operator_namespace: arguments.operator_namespace,
-        default_image: parse_image(&arguments.default_node_image),
+        default_image: parse_image(&node_image),
+        default_pull_secrets: arguments
+            .default_image_pull_secrets
+            .into_iter()
+            .filter(|name| !name.is_empty())
+            .collect(),
         status_interval: Duration::from_secs(arguments.status_interval_seconds),
         namespaces: arguments.namespaces,
         concurrency: arguments.concurrency,

@@ -26,6 +26,7 @@ pub mod certificates;
 pub mod chain;
 pub mod command;
 pub mod controllers;
+pub mod default_image;
 pub mod domain;
 pub mod ledger;
 mod memo;

@@ -56,6 +56,14 @@ spec:
             {{- end }}
             - name: BIZRA_DEFAULT_NODE_IMAGE
               value: {{ include "bizra-operator.nodeImage" . | quote }}
+            {{- with .Values.defaultImagePullSecrets }}
+            {{- $names := list }}
+            {{- range . }}
+            {{- $names = append $names .name }}
+            {{- end }}
+            - name: BIZRA_DEFAULT_IMAGE_PULL_SECRETS
+              value: {{ join "," $names | quote }}
+            {{- end }}
             {{- with .Values.watchNamespaces }}
             - name: BIZRA_NAMESPACES
               value: {{ join "," . | quote }}

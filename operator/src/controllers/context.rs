@@ -42,6 +42,8 @@ pub struct Settings {
     pub healing: HealingLimits,
     /// Platform requirements that apply to every pod.
     pub platform: Platform,
+    /// Names of the image pull Secrets for pods whose spec lists none.
+    pub default_pull_secrets: Vec<String>,
     /// The public keys to which the owners' seed is encrypted in a backup.
     pub owner_seed_recipients: Vec<super::network::backup::Recipient>,
 }

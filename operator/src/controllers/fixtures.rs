@@ -139,6 +139,7 @@ pub(crate) fn node_observed() -> bizra_node::observe::Observed {
         last_height: None,
         limits: bizra_node::heal::HealingLimits::default(),
         platform: Platform::default(),
+        default_pull_secrets: Vec::new(),
     }
 }
 
@@ -161,6 +162,7 @@ pub(crate) fn network_observed() -> network::observe::Observed {
         now: now(),
         operator_namespace: "bizra-system".to_owned(),
         platform: Platform::default(),
+        default_pull_secrets: Vec::new(),
         nodes: Vec::new(),
         validators: Vec::new(),
         pods: Vec::new(),

@@ -40,7 +40,7 @@ use crate::{
         names, node as node_builder,
         platform::Platform,
         pod::{self, DatabaseAction, Inputs, NODE_CONTAINER, PodRepair},
-        survey,
+        pull_secrets, survey,
     },
 };
 
@@ -261,8 +261,9 @@ async fn read(
     let (namespace, name) = (node.namespace().unwrap_or_default(), node.name_any());
     let pods = Api::<Pod>::namespaced(client.clone(), &namespace);
     let claims = Api::<PersistentVolumeClaim>::namespaced(client.clone(), &namespace);
+    let configs = Api::<ConfigMap>::namespaced(client.clone(), &namespace);
     let started = Instant::now();
-    let mut volume_id = String::new();
+    let (mut volume_id, mut inherited_secrets) = (String::new(), Vec::new());
     let timeout_message = |why: &str| format!("{name}: {why}");
     until((started, timeout), timeout_message, async || {
         if pods.get_opt(&name).await?.is_some() {
@@ -277,6 +278,10 @@ async fn read(
         let Some(claim) = claim.filter(|claim| claim.metadata.deletion_timestamp.is_none()) else {
             return Ok(Some("it has no PVC, and no operator has created one".to_owned()));
         };
+        let Some(config) = configs.get_opt(&names::config(&name)).await? else {
+            return Ok(Some("it has no ConfigMap, and no operator has created one".to_owned()));
+        };
+        inherited_secrets = pull_secrets::recorded(&config);
         volume_id = claim.uid().unwrap_or_default();
         Ok(None)
     })
@@ -306,7 +311,9 @@ async fn read(
                 keeps_history: true,
             }),
         };
-        survey::pod(node, &name, &inputs).map_err(|error| CommandError::Refused(error.to_string()))
+        let mut reader = survey::pod(node, &name, &inputs).map_err(|error| CommandError::Refused(error.to_string()))?;
+        pull_secrets::inherit(reader.spec.as_mut(), &inherited_secrets);
+        Ok::<_, CommandError>(reader)
     };
     match pods.create(&PostParams::default(), &build(false)?).await {
         // A cluster that assigns user and group IDs rejects pods that set their own.

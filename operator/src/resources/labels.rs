@@ -48,6 +48,8 @@ pub const TEMPLATE_REVISION: &str = "bizra.io/template-revision";
 /// Annotation of a controlled `BizraNode` and of a pod: the default image of the operator that created it. It never
 /// changes, so an operator upgrade restarts no nodes, and removing the image from a spec reverts to it.
 pub const DEFAULT_IMAGE: &str = "bizra.io/default-image";
+/// Annotation of a node's `ConfigMap`: the comma-separated image pull Secrets that the node inherits.
+pub const PULL_SECRETS: &str = "bizra.io/image-pull-secrets";
 /// Annotation: hash of the documents mounted into a pod; writing it makes the kubelet refresh the mounts at once.
 pub const DOCUMENTS: &str = "bizra.io/documents";
 /// Annotation of a pod: UID of the pod that it replaces in a repair.

@@ -16,6 +16,7 @@ pub mod peering;
 pub mod platform;
 pub mod pod;
 pub mod projection;
+pub mod pull_secrets;
 pub mod quantity;
 pub mod revision;
 pub mod service;

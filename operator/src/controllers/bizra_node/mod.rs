@@ -8,6 +8,8 @@ pub mod images;
 pub mod observe;
 pub mod peering;
 pub mod plan;
+#[cfg(test)]
+mod pull_secret_tests;
 pub mod report;
 #[cfg(test)]
 mod startup_tests;

@@ -70,6 +70,8 @@ pub struct Observed {
     pub limits: HealingLimits,
     /// Platform requirements that apply to every pod.
     pub platform: Platform,
+    /// Names of the image pull Secrets for pods whose spec lists none.
+    pub default_pull_secrets: Vec<String>,
 }
 
 /// Rereads the node. Returns `None` if it was deleted or recreated.
@@ -167,6 +169,7 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
         last_height,
         limits,
         platform,
+        default_pull_secrets: context.settings.default_pull_secrets.clone(),
     };
     observed.peering = Box::pin(peering::observe((context, source), node, &observed, &validators)).await?;
     Ok(observed)

@@ -37,7 +37,7 @@ use crate::{
         config_map::{self, Neighbors, NodeSettings},
         genesis,
         labels::{self, Component},
-        names, node as node_builder, pod, projection, revision, short_hash, startup,
+        names, node as node_builder, pod, projection, pull_secrets, revision, short_hash, startup,
     },
     runtime::{Manifest, Write, needs_apply},
 };
@@ -206,8 +206,10 @@ impl Planner<'_> {
             return self.service();
         }
         let Some(volume_id) = self.claim(&chain_id)? else { return Ok(()) };
-        let Some(config) = self.config(&volume_id)? else { return Ok(()) };
-        self.pod(&chain_id, &volume_id, &config, default_image)?;
+        let (network, defaults) = (self.observed.network.as_ref(), &self.observed.default_pull_secrets);
+        let secrets = pull_secrets::of_node(self.node, network, default_image, defaults);
+        let Some(config) = self.config(&volume_id, &secrets)? else { return Ok(()) };
+        self.pod(&chain_id, &volume_id, &config, default_image, &secrets)?;
         // This is last, so that a rejected Service blocks nothing else.
         self.service()
     }
@@ -390,7 +392,7 @@ impl Planner<'_> {
 
     /// Plans the configuration and returns the part that the pod depends on. Returns `None` if the configuration can be
     /// neither written nor reused.
-    fn config(&mut self, volume_id: &str) -> Result<Option<String>, ReconcileError> {
+    fn config(&mut self, volume_id: &str, inherited_secrets: &[String]) -> Result<Option<String>, ReconcileError> {
         let Some(network) = &self.observed.network else {
             let existing = self.observed.config.as_ref().and_then(|config| config.data.as_ref());
             let existing = existing.and_then(|data| data.get(config_map::FILE)).map(|file| config_map::pod_part(file));
@@ -458,7 +460,8 @@ impl Planner<'_> {
         // An apply removes only a key that an apply has set. A list from the `ConfigMap`'s creation is emptied first.
         let mut lists = vec![(ARCHIVES_FILE, archives), (BACKUPS_FILE, backups)];
         lists.retain(|(file, names)| !names.is_empty() || self.listed(file).is_some_and(|listed| !listed.is_empty()));
-        let desired = config_map::config(self.node, &self.name, &self.namespace, text, &lists);
+        let mut desired = config_map::config(self.node, &self.name, &self.namespace, text, &lists);
+        pull_secrets::record(&mut desired, self.observed.config.as_ref(), inherited_secrets);
         if self.observed.config.is_none() {
             // Use create, which detects an unrelated `ConfigMap` with this name. The cache would not contain one.
             self.step(Write::Create(Manifest::of(&desired)?.stamped()), None);
@@ -491,12 +494,30 @@ impl Planner<'_> {
         }
     }
 
+    /// Removes a pod that runs no node and never will, which needs no permit. Returns false for any other pod.
+    fn remove_if_dead(&mut self, existing: &Pod, inherited_secrets: &[String]) -> bool {
+        let phase = existing.status.as_ref().and_then(|status| status.phase.as_deref());
+        let (write, cause) = if let Some(phase @ ("Failed" | "Succeeded")) = phase {
+            // All its processes have exited. The volume is free once the pod is deleted.
+            let why = existing.status.as_ref().and_then(|status| status.reason.clone()).unwrap_or_default();
+            (Write::delete(existing), format!("has terminated ({phase} {why})"))
+        } else if pull_secrets::is_stuck_without(existing, inherited_secrets) {
+            (Write::evict_unchanged(existing), "cannot pull its image and lacks a new pull Secret".to_owned())
+        } else {
+            return false;
+        };
+        let event = Reason::new("PodReplaced", format!("pod {} {cause}; recreating it", self.name));
+        self.step(write, Some(event));
+        true
+    }
+
     fn pod(
         &mut self,
         chain_id: &str,
         volume_id: &str,
         config: &str,
         default_image: &ImageSpec,
+        inherited_secrets: &[String],
     ) -> Result<(), ReconcileError> {
         let name = self.name.clone();
         if !self.may_own(self.observed.pod.as_ref().map(|pod| &pod.metadata), "Pod", &name) {
@@ -516,7 +537,7 @@ impl Planner<'_> {
             self.plan.refused_image = Some(refusal);
         }
         let repair = self.repair_for_new_pod();
-        let desired = pod::pod(
+        let mut desired = pod::pod(
             self.node,
             &self.name,
             &pod::Inputs {
@@ -535,6 +556,7 @@ impl Planner<'_> {
                 repair,
             },
         )?;
+        pull_secrets::inherit(desired.spec.as_mut(), inherited_secrets);
         self.plan.revision = pod::annotation(&desired.metadata, labels::REVISION).map(str::to_owned);
         if self.hibernates() {
             self.hibernate();
@@ -566,15 +588,7 @@ impl Planner<'_> {
         };
         let revision = |pod| pod::annotation(pod, labels::REVISION);
         self.plan.up_to_date = Some(revision(&existing.metadata) == revision(&desired.metadata));
-        if existing.metadata.deletion_timestamp.is_some() {
-            return Ok(());
-        }
-        let phase = existing.status.as_ref().and_then(|status| status.phase.as_deref());
-        if let Some(phase) = phase.filter(|phase| matches!(*phase, "Failed" | "Succeeded")) {
-            // All its processes have exited. The volume is free once the pod is deleted.
-            let why = existing.status.as_ref().and_then(|status| status.reason.clone()).unwrap_or_default();
-            let event = Reason::new("PodReplaced", format!("pod {name} has terminated ({phase} {why}); recreating it"));
-            self.step(Write::delete(existing), Some(event));
+        if existing.metadata.deletion_timestamp.is_some() || self.remove_if_dead(existing, inherited_secrets) {
             return Ok(());
         }
         self.plan.replacement =

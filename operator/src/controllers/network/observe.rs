@@ -49,6 +49,8 @@ pub struct Observed {
     pub operator_namespace: String,
     /// Platform requirements that apply to every pod.
     pub platform: Platform,
+    /// Names of the image pull Secrets for pods whose spec lists none.
+    pub default_pull_secrets: Vec<String>,
     /// Every `BizraNode` that references this network, and any other that has a desired name.
     pub nodes: Vec<BizraNode>,
     /// The network's Validators, and any other that has a desired name.
@@ -191,6 +193,7 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
         now: Timestamp::now(),
         operator_namespace: context.settings.operator_namespace.clone(),
         platform: context.settings.platform,
+        default_pull_secrets: context.settings.default_pull_secrets.clone(),
         nodes,
         validators,
         pods,

@@ -32,7 +32,7 @@ use crate::{
     resources::{
         self, budget, config_map,
         gateway::{self, Role},
-        genesis, labels, names, network_policy, node as node_builder, projection,
+        genesis, labels, names, network_policy, node as node_builder, projection, pull_secrets,
         service::{self, ServiceTarget},
         workload,
     },
@@ -383,6 +383,7 @@ impl Planner<'_> {
         }
         let running = running.and_then(|running| running.spec.replicas);
         let mut wanted = gateway::parts(self.network, &self.name, &self.namespace, observed.platform, running)?;
+        pull_secrets::inherit_all(&mut wanted.deployments, &observed.default_pull_secrets);
         workload::select_linux_hosts(&mut wanted.deployments, &live.deployments)?;
         self.align(&live.config_maps, &wanted.config_maps)?;
         self.align(&live.services, &wanted.services)?;
@@ -414,6 +415,7 @@ impl Planner<'_> {
             let proven = projections::image_of_revision(self.network, observed, good);
             projection::hold_back_image(&mut wanted.deployments, &live.deployments, proven);
         }
+        pull_secrets::inherit_all(&mut wanted.deployments, &observed.default_pull_secrets);
         workload::select_linux_hosts(&mut wanted.deployments, &live.deployments)?;
         self.align(&live.services, &wanted.services)?;
         for name in [names::full_nodes(&self.name), names::projections(&self.name)] {

@@ -400,3 +400,23 @@ fn a_paused_network_counts_the_validators_that_wait_for_their_turn() {
     observed.genesis = Some(genesis_map(&(1..=4).map(|seed| report(seed, "demo-1", None)).collect::<Vec<_>>()));
     assert!(plan_of(&paused, &observed).paused.unwrap().message.ends_with("changes that wait: 4"));
 }
+
+#[test]
+fn gateways_and_projections_have_the_pull_secrets_of_the_network_or_else_the_operator() {
+    let observed = Observed { default_pull_secrets: vec!["operator".to_owned()], ..network_observed() };
+    for (own, expected) in [(json!([]), "operator"), (json!([{"name": "network"}]), "network")] {
+        let spec = json!({
+            "chainId": "demo-1", "imagePullSecrets": own, "gateway": {},
+            "projections": [{"name": "sql", "sink": "PostgreSQL", "secret": {"name": "store"}}],
+        });
+        let network = Network { spec: serde_json::from_value(spec).unwrap(), ..network("demo-1") };
+        let listed = |step: &Step| match step {
+            Step::Write(write, _) if write.target().kind() == "Deployment" => {
+                Some(written::<Value>(write)["spec"]["template"]["spec"]["imagePullSecrets"].clone())
+            }
+            _ => None,
+        };
+        let listed: Vec<Value> = plan_of(&network, &observed).steps.iter().filter_map(listed).collect();
+        assert_eq!(listed, vec![json!([{"name": expected}]); 4], "Envoy, the rate limiter, Redis and the projection");
+    }
+}
