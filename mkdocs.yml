@@ -30,7 +30,11 @@ extra_css:
 
 markdown_extensions:
   - pymdownx.highlight
-  - pymdownx.superfences
+  - pymdownx.superfences:
+      custom_fences:
+        - name: mermaid
+          class: mermaid
+          format: !!python/name:pymdownx.superfences.fence_code_format
   # Accept lists that are indented as on a Git host.
   - mdx_truly_sane_lists
   - toc:

@@ -7,7 +7,24 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . scripts/cached.sh
 
+MERMAID_VERSION=11.12.0
+MERMAID_SHA256=93492e4d609be83653a41c435f4cbd7e74419f7fa6b4fc90a8c983195f64af82
+
+# download_mermaid DIRECTORY: unpacks the script that draws the diagrams, and its license.
+download_mermaid() {
+    local nodejs archive=$1/mermaid-$MERMAID_VERSION.tgz
+    nodejs=$(tests/nodejs.sh)
+    mkdir "$1"
+    PATH=$nodejs:$PATH npm pack --loglevel error --pack-destination "$1" "mermaid@$MERMAID_VERSION" >&2
+    sha256sum --check --status <<<"$MERMAID_SHA256  $archive" ||
+        { echo "docs.sh: $archive does not match MERMAID_SHA256; check your npm registry" >&2; exit 1; }
+    tar --extract --file "$archive" --directory "$1" --transform 's#.*/##' package/dist/mermaid.min.js package/LICENSE
+    rm "$archive"
+}
+
 build() {
+    BIZRA_MERMAID=$(cached mermaid download_mermaid <<<"$MERMAID_SHA256")
+    export BIZRA_MERMAID
     tool=$(cached_python_packages mkdocs scripts/docs/mkdocs.txt)
     # The theme prints a notice about future MkDocs versions, which does not apply to the pinned one.
     NO_MKDOCS_2_WARNING=1 PYTHONPATH=$tool PYTHONDONTWRITEBYTECODE=1 python3 -m mkdocs build

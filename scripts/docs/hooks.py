@@ -6,6 +6,7 @@ Pages link to files outside docs/, such as samples and CONTRIBUTING.md. Each of 
 Markdown is rendered, other text is shown as source code, and a directory is shown as a list of its files.
 """
 
+import os
 import posixpath
 import re
 import subprocess
@@ -15,6 +16,8 @@ from urllib.parse import unquote, urlsplit
 
 from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files
+from mkdocs.structure.pages import Page
+from mkdocs.utils import get_relative_url
 
 ROOT = Path(__file__).resolve().parents[2]
 # A larger directory is listed without links, so that one link cannot pull a whole crate into the site.
@@ -116,4 +119,16 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
         else:
             content = unsearchable + source_page(path)
         files.append(File.generated(config, site_path(path), content=content))
+
+    # scripts/docs.sh downloads Mermaid into this directory.
+    for asset in Path(os.environ["BIZRA_MERMAID"]).iterdir():
+        files.append(File.generated(config, f"assets/mermaid/{asset.name}", abs_src_path=str(asset)))
     return files
+
+
+def on_page_content(html: str, page: Page, **_: object) -> str:
+    """Loads the site's copy of Mermaid on pages with a diagram. The theme would fetch it from another host."""
+    if '<pre class="mermaid">' not in html:
+        return html
+    script = get_relative_url("assets/mermaid/mermaid.min.js", page.url)
+    return f'{html}<script src="{script}"></script>'
