@@ -4,8 +4,9 @@
 #   docker buildx build --platform linux/amd64,linux/arm64 ...     builds for both architectures
 #   buildah bud --build-arg BINARIES=prebuilt ...                  uses the context's prebuilt/ and ca-certificates.crt
 #   ... --build-arg BASE_IMAGE=...                                 uses another base with glibc and libstdc++
+#   ... --build-arg BIZRA_COMMIT=...                               names the commit if the context is not a Git clone
 #
-# The last stage runs no command, so the base image needs no shell or tools.
+# Needs BuildKit or buildah. The last stage runs no command, so the base image needs no shell or tools.
 ARG BASE_IMAGE=debian:bookworm-slim
 ARG BUILDER_IMAGE=rust:1.95-bookworm
 # source or prebuilt
@@ -13,12 +14,16 @@ ARG BINARIES=source
 
 # Runs on the build machine's architecture, and cross-compiles for the other one.
 FROM --platform=$BUILDPLATFORM ${BUILDER_IMAGE} AS binaries-source
-# RocksDB is C++, and its bindings are generated with clang. protoc compiles the .proto files.
-RUN apt-get update && apt-get install -y --no-install-recommends clang cmake libclang-dev make protobuf-compiler
+# RocksDB is C++, and its bindings are generated with clang.
+RUN apt-get update && apt-get install -y --no-install-recommends clang cmake git libclang-dev make rsync
 WORKDIR /source
 COPY . .
 ARG TARGETARCH
-RUN image/build.sh /programs $TARGETARCH
+ARG BIZRA_COMMIT
+# The caches keep the downloaded and compiled dependencies, including RocksDB, between builds. The lock protects both.
+RUN --mount=type=cache,id=bizra-build,target=/cache,sharing=locked \
+    --mount=type=cache,id=bizra-registry,target=/usr/local/cargo/registry \
+    image/build-cached.sh /cache /programs $TARGETARCH
 
 FROM scratch AS binaries-prebuilt
 COPY prebuilt /programs
@@ -28,7 +33,7 @@ COPY ca-certificates.crt /etc/ssl/certs/
 FROM binaries-${BINARIES:-source} AS binaries
 
 FROM ${BASE_IMAGE}
-ARG VERSION=0.1.0
+ARG VERSION=0.2.0
 LABEL org.opencontainers.image.title="bizra" \
       org.opencontainers.image.description="Operator and node of a Byzantine-fault-tolerant validator network" \
       org.opencontainers.image.licenses="Apache-2.0" \

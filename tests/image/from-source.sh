@@ -23,7 +23,10 @@ base=$(echo bookworm minbase | cached debian-base make_base)
 mkdir -p "$(dirname "$archive")"
 work=$(mktemp -d "$archive.XXXXXX")
 on_exit 'rm -rf --one-file-system "$work"'
-buildah=(buildah --root "$work/storage" --runroot "$work/run" --storage-driver vfs)
+# buildah keeps the Dockerfile's cache mounts under TMPDIR. Delete this directory for a cold build.
+mounts=${BIZRA_CACHE:-$HOME/.cache/bizra}/dockerfile
+mkdir -p "$mounts"
+buildah=(env "TMPDIR=$mounts" buildah --root "$work/storage" --runroot "$work/run" --storage-driver vfs)
 build=("${buildah[@]}" bud --isolation chroot --pull=false)
 
 printf 'FROM scratch\nCOPY . /\n' >"$work/base.Dockerfile"
@@ -38,6 +41,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
 COPY rust /usr/local/rust
 COPY ca-certificates.crt /usr/local/share/ca-certificates/host.crt
 RUN update-ca-certificates
+ENV CARGO_HOME=/usr/local/cargo
 ENV PATH=/usr/local/rust/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 DOCKERFILE
 "${build[@]}" --tag localhost/builder "$work/builder"
