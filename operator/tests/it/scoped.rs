@@ -11,7 +11,7 @@ use bizra_operator::{
     probe::PollSettings,
     resources::{node::parse_image, platform::Platform},
 };
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     cluster::cluster,
     kubelet::{AbortOnDrop, Kubelet},
     scenario::Scenario,
@@ -26,7 +26,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-pub(crate) const CHART: &str = "../charts/bizra-operator";
+pub(crate) const CHART: &str = "../../charts/bizra-operator";
 
 /// The namespace of the installation.
 const OWN: &str = "bizra-scoped";
@@ -122,6 +122,19 @@ fn the_chart_sets_no_user_id_on_a_platform_that_assigns_them() {
 }
 
 #[test]
+fn pull_secrets_apply_to_other_namespaces_only_on_request() {
+    let defaults = |values: &str| {
+        let objects = template(&[values]);
+        let pod = &of_kind(&objects, "Deployment").next().unwrap()["spec"]["template"]["spec"];
+        let mut variables = pod["containers"][0]["env"].as_array().unwrap().iter();
+        let found = variables.find(|variable| variable["name"] == "BIZRA_DEFAULT_IMAGE_PULL_SECRETS");
+        found.map(|variable| variable["value"].clone())
+    };
+    assert_eq!(defaults("imagePullSecrets[0].name=a"), None);
+    assert_eq!(defaults("defaultImagePullSecrets[0].name=a,defaultImagePullSecrets[1].name=b"), Some(json!("a,b")));
+}
+
+#[test]
 fn the_operator_survives_a_drain_and_its_security_contexts_can_be_overridden() {
     let objects = template(&["podSecurityContext.runAsUser=1000", "securityContext.readOnlyRootFilesystem=false"]);
     let deployment = &of_kind(&objects, "Deployment").next().unwrap()["spec"];
@@ -153,7 +166,7 @@ fn other_values(path: &str, schema: &Value, default: &Value, found: &mut Vec<Str
     let choice = schema["enum"].as_array().and_then(|choices| choices.last()?.as_str());
     let assignment = match (path, schema["type"].as_str()) {
         ("image.digest", _) => format!("=sha256:{}", "0".repeat(64)),
-        ("imagePullSecrets", _) => "[0].name=other".to_owned(),
+        ("imagePullSecrets" | "defaultImagePullSecrets", _) => "[0].name=other".to_owned(),
         ("ownerSeedRecipients", _) => format!("[0]=age1{}", "q".repeat(58)),
         ("backupVerifications", _) => format!(
             "[0].name=other,{path}[0].url=s3://other,{path}[0].secretName=other,{path}[0].genesisHash={}",
@@ -209,21 +222,26 @@ fn prometheus_objects_are_rendered_only_when_enabled_and_have_the_configured_lab
 
 #[test]
 fn release_artifacts_name_the_image_and_need_no_editing() {
+    const VERSION: &str = env!("CARGO_PKG_VERSION");
     let out = tempfile::tempdir().unwrap();
     let image = format!("registry.example.com/bizra@sha256:{}", "0123456789abcdef".repeat(4));
-    let release = |image: &str| {
-        let mut release = Command::new("../scripts/release.sh");
-        release.env("IMAGE", image).env("VERSION", "1.2.3").env("OUT", out.path()).env("PARTS", "no");
-        release.env("DOWNLOADS", "https://example.com/v1.2.3/");
+    let release = |image: &str, version: &str| {
+        let mut release = Command::new("../../scripts/release.sh");
+        release.env("IMAGE", image).env("VERSION", version).env("OUT", out.path()).env("PARTS", "no");
+        release.env("DOWNLOADS", "https://example.com/files/");
+        release.env("PROGRAMS", bizra_test_support::program("kubectl-bizra").parent().unwrap());
         release.output().unwrap()
     };
-    let refused = release("registry.example.com/bizra:latest");
+    let refused = release("registry.example.com/bizra:latest", VERSION);
     assert!(!refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains("by its digest"));
-    let done = release(&image);
+    let refused = release(&image, "0.0.1");
+    assert!(!refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains("the programs report"));
+    let done = release(&image, VERSION);
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
     let manifest = std::fs::read_to_string(out.path().join("install.yaml")).unwrap();
-    assert_eq!(manifest.matches(&image).count(), 2, "the operator image and the node image");
-    let chart = out.path().join("bizra-operator-1.2.3.tgz");
+    assert_eq!(manifest.matches(&image).count(), 1);
+    assert!(!manifest.contains("BIZRA_DEFAULT_NODE_IMAGE"), "nodes must follow the operator's image");
+    let chart = out.path().join(format!("bizra-operator-{VERSION}.tgz"));
     let objects = rendered(&chart, &[]);
     let pod = &of_kind(&objects, "Deployment").next().unwrap()["spec"]["template"]["spec"]["containers"][0];
     assert_eq!(pod["image"], json!(image));
@@ -234,13 +252,16 @@ fn release_artifacts_name_the_image_and_need_no_editing() {
     let krew = std::fs::read_to_string(out.path().join("krew.yaml")).unwrap();
     let krew: Value = serde_yaml_ng::from_str(&krew).unwrap();
     let platform = &krew["spec"]["platforms"][0];
-    let archive = platform["uri"].as_str().unwrap().strip_prefix("https://example.com/v1.2.3/").unwrap();
+    let archive = platform["uri"].as_str().unwrap().strip_prefix("https://example.com/files/").unwrap();
     let sums = std::fs::read_to_string(out.path().join("SHA256SUMS")).unwrap();
     assert!(sums.contains(&format!("{}  {archive}", platform["sha256"].as_str().unwrap())), "{krew}");
-    let unpacked = Command::new("tar").args(["--extract", "--file", archive]).current_dir(out.path()).status();
-    assert!(unpacked.unwrap().success());
-    let plugin = Command::new(out.path().join("kubectl-bizra")).arg("--version").output().unwrap();
-    assert!(plugin.status.success());
+    for program in ["kubectl-bizra", "bizra-node"] {
+        let file = archive.replace("kubectl-bizra", program);
+        let unpacked = Command::new("tar").args(["--extract", "--file", &file]).current_dir(out.path()).status();
+        assert!(unpacked.unwrap().success());
+        let output = Command::new(out.path().join(program)).arg("--version").output().unwrap();
+        assert!(output.status.success() && String::from_utf8_lossy(&output.stdout).contains(VERSION), "{output:?}");
+    }
     let page = std::fs::read_to_string(out.path().join("kubectl-bizra.1")).unwrap();
     assert!(page.contains("doctor"), "{page}");
 }
@@ -312,6 +333,7 @@ async fn an_operator_with_permissions_in_one_namespace_runs_a_network_only_there
         concurrency: 4,
         healing: HealingLimits::default(),
         platform: Platform::default(),
+        default_pull_secrets: Vec::new(),
     };
     let polling =
         PollSettings { interval: Duration::from_millis(200), timeout: Duration::from_secs(2), concurrency: 8 };

@@ -15,8 +15,9 @@ fn until(shell: &mut Shell, command: &str) {
 #[ignore = "reinstalls the operator; make test-all runs it"]
 fn every_command_of_the_installation_page_works_as_written() {
     let page = std::fs::read_to_string(from_root("docs/install.md")).unwrap();
-    let page =
-        page.replace("registry.example.com/bizra", "localhost/bizra").replace("image.tag=0.1.0", "image.tag=dev");
+    let page = page
+        .replace("registry.example.com/bizra", "localhost/bizra")
+        .replace(concat!("image.tag=", env!("CARGO_PKG_VERSION")), "image.tag=dev");
     let blocks = commands(&page);
     let [image, install, network, moving, uninstalling, remove_finalizers] = blocks.as_slice() else {
         panic!("unexpected command blocks in the page: {blocks:#?}")

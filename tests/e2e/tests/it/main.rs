@@ -13,6 +13,7 @@ mod gateway;
 mod healing;
 mod history;
 mod install_page;
+mod installation;
 mod leadership;
 mod mass_loss;
 mod on_kubernetes;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use bizra_e2e::operator;
-use bizra_e2e::scenario::{Scenario, ScenarioError, from_root, hang_limit, sample, small_network};
+use bizra_e2e::scenario::{Scenario, ScenarioError, hang_limit, sample, small_network};
 use bizra_e2e::testbed::VALIDATORS;
 use bizra_operator::api::{BizraNode, Network, NodePool};
 use bizra_operator::plugin::Verdict;
@@ -14,8 +14,8 @@ use bizra_operator::plugin::logs::{Line, Selection, logs};
 use bizra_operator::plugin::order::{CommandError, fence, restart, unfence};
 use bizra_operator::plugin::wait::{Goal, wait};
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
-use kube::api::{Api, DeleteParams, Patch, PatchParams};
-use kube::{Client, ResourceExt as _};
+use kube::ResourceExt as _;
+use kube::api::DeleteParams;
 use serde_json::json;
 
 type Outcome = Result<(), ScenarioError>;
@@ -98,11 +98,15 @@ async fn four_validators_agree_on_every_block_and_survive_a_killed_one() -> Outc
     let pods = scenario.api::<Pod>();
     let before = pods.get("demo-v1").await?;
     let height = scenario.height("demo-v0").await?;
-    pods.delete("demo-v1", &DeleteParams { grace_period_seconds: Some(0), ..DeleteParams::default() }).await?;
-    let health = scenario.health().await?;
-    // On an overloaded machine, no node responds in time, and the plugin then reports only that.
-    let names_it = health.troubles.iter().any(|trouble| trouble.starts_with("demo-v1 "));
-    assert!(names_it || health.nodes.iter().all(|node| node.error.is_some()), "{health:?}");
+    // On an overloaded machine, the plugin may reach no node before this one is back, so each attempt kills it again.
+    scenario
+        .wait("`kubectl bizra status` names the killed validator", 60, || async {
+            pods.delete("demo-v1", &DeleteParams { grace_period_seconds: Some(0), ..DeleteParams::default() }).await?;
+            let health = scenario.health().await?;
+            let names_it = health.troubles.iter().any(|trouble| trouble.starts_with("demo-v1 "));
+            Ok(if names_it { Ok(()) } else { Err(format!("{health:?}")) })
+        })
+        .await?;
     scenario.wait_height("demo-v0", height + 5, 30).await?;
     scenario
         .wait("demo-v1 is back and votes", 90, || async {
@@ -257,41 +261,4 @@ async fn an_invalid_network_is_rejected_with_a_helpful_message() -> Outcome {
     let message = rejection(scenario.apply(&small_network("invalid-2")?).await);
     assert!(message.contains("chain id of a network cannot change"), "{message}");
     scenario.remove().await
-}
-
-#[tokio::test]
-async fn every_sample_is_accepted_by_the_api_server() -> Outcome {
-    let client = Client::try_default().await?;
-    let networks = Api::<Network>::namespaced(client, "default");
-    let dry_run =
-        PatchParams { dry_run: true, force: true, field_manager: Some("e2e".to_owned()), ..PatchParams::default() }
-            .validation_strict();
-    for name in ["network-smallest", "network-demo", "network-production"] {
-        let sample = sample(name)?;
-        let name = sample["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-        networks.patch(&name, &dry_run, &Patch::Apply(&sample)).await?;
-    }
-    Ok(())
-}
-
-#[test]
-fn the_operator_installs_without_helm_too() {
-    let directory = from_root("config/default");
-    // The chart that this test run installed owns the CRDs. Without it, `--force-conflicts` would be unnecessary.
-    let output = std::process::Command::new("kubectl")
-        .args(["apply", "--server-side", "--force-conflicts", "--dry-run=server", "--output=name", "-k"])
-        .arg(&directory)
-        .output()
-        .unwrap();
-    let (listed, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "{error}");
-    for object in [
-        "networks.bizra.io",
-        "bizranodes.bizra.io",
-        "nodepools.bizra.io",
-        "validators.bizra.io",
-        "deployment.apps/bizra-operator",
-    ] {
-        assert!(listed.contains(object), "{object} is not among {listed}");
-    }
 }
