@@ -7,13 +7,12 @@ SHELL := /bin/bash
 export BIZRA_CACHE ?= $(HOME)/.cache/bizra
 export CARGO_TARGET_DIR ?= $(CURDIR)/target
 export BIZRA_IMAGE ?= localhost/bizra:dev
-BIN := $(CARGO_TARGET_DIR)/release
+BIN := $(CARGO_TARGET_DIR)/debug
 DIST := $(CARGO_TARGET_DIR)/dist
 SEEDS ?= 1000
 PROGRAMS := --bin bizra-operator --bin bizra-node --bin bizra-projection
 ALL_STORES := --features bizra-projection/all-stores
-# Benchmarks and what they measure are fully optimized, including the C code that .cargo/native.toml leaves unoptimized.
-BUILD_DIST := env CFLAGS=-O2 HOST_CFLAGS= cargo build --profile dist --locked --workspace $(ALL_STORES)
+BUILD_DIST := cargo build --profile dist --locked --workspace $(ALL_STORES)
 
 # CLUSTER selects the Kubernetes for the demo and the end-to-end tests: embedded, kind, k3d or minikube. The shell's KUBECONFIG may point
 # to production, so it is used only if it is passed to make: make demo KUBECONFIG=path
@@ -25,30 +24,15 @@ export SHELL_KUBECONFIG := $(KUBECONFIG)
 unexport KUBECONFIG
 endif
 
+##@ Everyday
+
 .PHONY: help
 help: ## Show this list
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: check
 check: ## Check the prerequisites and show how to fix each problem, without changing anything
 	@scripts/check.sh
-
-.PHONY: setup
-setup: ## Install the packages and libraries that builds need
-	@scripts/setup.sh tools/cluster/packages.txt
-
-.PHONY: build
-build: setup ## Build the operator, the node, the projections and the kubectl plugin
-	@scripts/step.sh build cargo build --release --locked --workspace $(ALL_STORES) $(PROGRAMS) --bin kubectl-bizra
-
-# As `build`, without the Cassandra, MongoDB and Redis clients.
-.PHONY: binaries
-binaries: setup
-	@scripts/step.sh build cargo build --release --locked --workspace $(PROGRAMS) --bin kubectl-bizra
-
-.PHONY: build-dist
-build-dist: setup ## Build fully optimized binaries in target/dist, as benchmarks use them
-	@scripts/step.sh build-dist $(BUILD_DIST) $(PROGRAMS)
 
 .PHONY: devnet
 devnet: ## Run four validators without Kubernetes and send payments, until Ctrl-C
@@ -62,17 +46,86 @@ demo: ## Run a four-validator network on a real Kubernetes and finalize 10,000 t
 demo-down: ## Remove the demo and its cluster, and check that nothing is left
 	@scripts/demo-down.sh
 
+.PHONY: build
+build: setup ## Build the optimized operator, node, projections and kubectl plugin in target/release
+	@scripts/step.sh build cargo build --release --locked --workspace $(ALL_STORES) $(PROGRAMS) --bin kubectl-bizra
+
 .PHONY: test
-test: ## Run the fast test suite, and print the numbers of passed, failed and skipped tests; STEPS=regex selects steps
+test: ## Run the tests that need no root: unit, node, simulation, API server and SDKs; STEPS=regex selects steps
 	@tests/run.sh fast
 
+.PHONY: test-system
+test-system: ## Run the tests that need root: the cluster, the services and disk faults; STEPS=regex selects steps
+	@tests/run.sh system
+
 .PHONY: test-all
-test-all: ## Run every test (hours); after an interruption, it resumes with the first step that has not passed; STEPS=regex selects steps
+test-all: ## Run the slow tests of SHARD=name, or of every shard (hours); `tests/run.sh shards` lists the names
 	@tests/run.sh all
+
+.PHONY: lint
+lint: setup ## Check formatting, lints and licenses
+	@scripts/lint.sh
+
+.PHONY: fmt
+fmt: ## Format the code
+	@cargo fmt --all
+	@gofmt -w tools/cluster bench/cometbft bench/operator/peer
+
+##@ Build and release
+
+.PHONY: setup
+setup: ## Install the packages and libraries that builds need
+	@scripts/setup.sh tools/cluster/packages.txt
+
+.PHONY: binaries
+binaries: setup ## Build the programs quickly in target/debug, without the Cassandra, MongoDB and Redis clients
+	@scripts/step.sh build scripts/programs.sh bizra-operator bizra-node bizra-projection kubectl-bizra
+
+.PHONY: build-dist
+build-dist: setup ## Build fully optimized binaries in target/dist, as benchmarks use them
+	@scripts/step.sh build-dist $(BUILD_DIST) $(PROGRAMS)
+
+.PHONY: image
+image: setup ## Build the container image, with all stores, and load it into every node
+	@scripts/step.sh build-image cargo build --locked --workspace $(ALL_STORES) --bin bizra-image
+	@scripts/cluster.sh image
+
+.PHONY: release
+release: ## Write the chart, manifests, command-line tools, SBOMs and checksums to dist/ (IMAGE=registry/bizra@sha256:…; DOWNLOADS=https://… adds the krew manifest)
+	@DOWNLOADS="$(DOWNLOADS)" scripts/release.sh
+
+.PHONY: generate
+generate: binaries ## Write all generated files: the CRDs and the references in docs/reference
+	@scripts/generate.sh $(BIN)
+
+.PHONY: docs
+docs: ## Build the manual as a searchable site in target/site
+	@scripts/docs.sh build
+
+.PHONY: clean
+clean: ## Remove build products, but not the cache
+	@rm -rf target
+
+##@ Local cluster
+
+.PHONY: cluster-up
+cluster-up: ## Start the embedded five-node Kubernetes, or the one that CLUSTER names
+	@scripts/cluster.sh up
+
+.PHONY: cluster-down
+cluster-down: ## Stop the cluster and remove everything it created
+	@scripts/cluster.sh down
+
+.PHONY: cluster-status
+cluster-status: ## Show the state of the cluster
+	@scripts/cluster.sh status
+
+##@ Selected tests
 
 .PHONY: test-unit
 test-unit: binaries ## Run the Rust tests that need no cluster, only an API server
-	@tests/with.sh cluster edge postgres kafka prometheus -- tests/cargo-test.sh --exclude bizra-e2e --exclude bizra-script-tests
+	@tests/with.sh control-plane edge postgres kafka prometheus -- \
+		tests/cargo-test.sh --exclude bizra-e2e --exclude bizra-script-tests --lib --bin bizra-faults --test '*'
 	@tests/cargo-test.sh --as-root --test scripts
 
 .PHONY: test-edge
@@ -85,10 +138,6 @@ test-sdks: binaries ## Test the SDKs: installed from packages, in a browser, wit
 	@scripts/step.sh test-python tests/with.sh browser -- sdk/python/test.sh all
 	@tests/with.sh edge nodejs python -- tests/cargo-test.sh --test edge -- --ignored --nocapture --test-threads 1 sdks::
 
-.PHONY: e2e-projections
-e2e-projections: setup ## Project a chain into five real stores with KILLS=50 kills, compare all data, and test the explorer in a browser
-	@BIZRA_KILLS=$(or $(KILLS),50) scripts/step.sh e2e-projections tests/projections/all.sh
-
 .PHONY: test-compiled
 test-compiled: setup ## Run the node's tests with RocksDB and the allocator compiled, as in the release image
 	@scripts/step.sh test-compiled tests/compiled.sh
@@ -100,8 +149,32 @@ test-dockerfile: setup ## Build the Dockerfile from source with buildah, and run
 	@. scripts/on-exit.sh; on_exit scripts/demo-down.sh; BIZRA_IMAGE_ARCHIVE=$(CARGO_TARGET_DIR)/from-source.tar scripts/demo.sh
 
 .PHONY: test-e2e
-test-e2e: ## Run the end-to-end scenarios that make test runs
+test-e2e: ## Run the end-to-end scenarios that make test-system runs
 	@tests/e2e/test.sh
+
+.PHONY: upgrade
+upgrade: binaries ## Upgrade four validators from each release (or from OLD=path/to/bizra-node) one at a time under load; JSON in target/upgrade/
+	@scripts/step.sh build-faults scripts/programs.sh bizra-faults
+ifdef OLD
+	@$(BIN)/bizra-faults upgrade --node $(BIN)/bizra-node --old "$(OLD)"
+else
+	@for release in ea1cc75 072e8a8 b9989e2c; do \
+		scripts/step.sh "build-$$release" scripts/released.sh "$$release"; \
+		$(BIN)/bizra-faults upgrade --node $(BIN)/bizra-node --old "$$(scripts/released.sh "$$release")"; \
+		cp target/upgrade/upgrade.json "target/upgrade/$$release.json"; \
+	done
+endif
+
+.PHONY: upgrade-operator
+upgrade-operator: binaries ## Hand a running network from the operator of ea1cc75 to this one and back; no pod may be replaced
+	@scripts/step.sh build-released-operator scripts/released.sh ea1cc75 bizra-operator
+	@tests/with.sh control-plane released-operator -- tests/cargo-test.sh --test api_server -- --ignored upgrade::
+
+##@ End-to-end tests
+
+.PHONY: e2e-projections
+e2e-projections: setup ## Project a chain into five real stores with KILLS=50 kills, compare all data, and test the explorer in a browser
+	@BIZRA_KILLS=$(or $(KILLS),50) scripts/step.sh e2e-projections tests/projections/all.sh
 
 .PHONY: e2e
 e2e: ## Run every end-to-end scenario under load
@@ -128,7 +201,7 @@ e2e-regions: ## Run one chain on four clusters: ROUNDS=10 simultaneous updates, 
 	@BIZRA_ROUNDS=$(or $(ROUNDS),10) BIZRA_PARTITION_SECONDS=$(or $(PARTITION),300) tests/e2e/regions.sh
 
 .PHONY: e2e-logs
-e2e-logs: ## Run the scenarios of make test and check that a real OpenSearch accepts every log line
+e2e-logs: ## Run the scenarios of make test-system and check that a real OpenSearch accepts every log line
 	@BIZRA_LOGS=1 tests/e2e/test.sh
 
 .PHONY: e2e-traces
@@ -140,25 +213,35 @@ e2e-repeat: ## Measure recovery from each fault N=10 times; fails if no block is
 	@mkdir -p target/e2e
 	@tests/e2e/test.sh repeat --repeats $(or $(N),10) --out target/e2e/repeat.json
 
+.PHONY: e2e-argocd
+e2e-argocd: binaries ## Install, change, heal and delete a network with a real Argo CD; no CRD, volume or key may be lost
+	@scripts/step.sh e2e-argocd tests/with.sh control-plane edge argocd -- tests/cargo-test.sh --test api_server -- --ignored argocd::
+
+.PHONY: e2e-flux
+e2e-flux: binaries ## Package the chart with a real Flux, then install and upgrade the result
+	@scripts/step.sh e2e-flux tests/with.sh control-plane flux -- tests/cargo-test.sh --test api_server -- --ignored flux::
+
 .PHONY: audit-rbac
 audit-rbac: ## Run every end-to-end scenario and compare the operator's RBAC permissions with those it used; JSON in target/audit/
 	@tests/e2e/audit.sh all
 
+##@ Simulation and fault injection
+
 .PHONY: sim
 sim: setup ## Simulate SEEDS=1000 networks under faults, or for SECONDS=n, and each Byzantine strategy; SEED=n replays one with its trace
-	@scripts/step.sh build-simulator cargo build --release --locked --workspace --bin bizra-sim
+	@scripts/step.sh build-simulator scripts/programs.sh bizra-sim
 	@$(BIN)/bizra-sim $(if $(SEED),--seed $(SEED) --trace,$(if $(SECONDS),--seconds $(SECONDS),--seeds $(SEEDS)))
 	@$(if $(SEED),,$(BIN)/bizra-sim pace)
 	@$(if $(SEED),,$(BIN)/bizra-sim clients)
 
 .PHONY: sim-determinism
 sim-determinism: setup ## Simulate SEEDS=1000 networks twice, with different thread counts, and compare the hashes
-	@scripts/step.sh build-simulator cargo build --release --locked --workspace --bin bizra-sim
+	@scripts/step.sh build-simulator scripts/programs.sh bizra-sim
 	@$(BIN)/bizra-sim determinism --seeds $(SEEDS)
 
 .PHONY: sim-planted
 sim-planted: setup ## Inject bugs into the consensus core one at a time; the simulator must find each within SEEDS=1000
-	@scripts/step.sh build-planted cargo build --release --locked --workspace --features bizra-simulator/planted --bin bizra-planted
+	@scripts/step.sh build-planted cargo build --locked --workspace --features bizra-simulator/planted --bin bizra-planted
 	@$(BIN)/bizra-planted --seeds $(SEEDS)
 
 .PHONY: mutants
@@ -171,23 +254,23 @@ fuzz: setup ## Fuzz every decoder for SECONDS=60 each; TARGET=name fuzzes one
 
 .PHONY: twins
 twins: setup ## Simulate every partition of four validators and one twin for four views, then a sample with seven validators
-	@scripts/step.sh build-simulator cargo build --release --locked --workspace --bin bizra-sim
+	@scripts/step.sh build-simulator scripts/programs.sh bizra-sim
 	@$(BIN)/bizra-sim twins
 	@$(BIN)/bizra-sim twins --validators 7 --twins 2 --sample 20000
 
 .PHONY: model
 model: setup ## Model-check the consensus core within VIEWS=2 and CRASHES=0, for at most SECONDS=600
-	@scripts/step.sh build-simulator cargo build --release --locked --workspace --bin bizra-sim
+	@scripts/step.sh build-simulator scripts/programs.sh bizra-sim
 	@$(BIN)/bizra-sim model --views $(or $(VIEWS),2) --crashes $(or $(CRASHES),0) --seconds $(or $(SECONDS),600)
 
 .PHONY: model-operator
 model-operator: setup ## Model-check the operator's plans under crashes, stale reads, faults and edits, for at most SECONDS=120 each
-	@SECONDS_EACH=$(or $(SECONDS),120) cargo test --release --locked --workspace --lib controllers::model -- --ignored --nocapture
+	@SECONDS_EACH=$(or $(SECONDS),120) cargo test --locked --package bizra-operator --lib controllers::model -- --ignored --nocapture
 
 .PHONY: crash-campaign
 crash-campaign: setup ## Inject a fault at every step of the operator on a real API server (resumes; LIMIT=n, ONLY=regex); results in target/campaign/
-	@scripts/step.sh build-campaign cargo build --release --locked --workspace --bin bizra-crash-campaign
-	@BIZRA_CLUSTER_BIN=$$(tools/cluster/build.sh) $(BIN)/bizra-crash-campaign $(if $(LIMIT),--limit $(LIMIT)) $(if $(ONLY),--only '$(ONLY)')
+	@scripts/step.sh build-campaign scripts/programs.sh bizra-crash-campaign
+	@BIZRA_CLUSTER_BIN=$$(tools/cluster/build.sh control-plane) $(BIN)/bizra-crash-campaign $(if $(LIMIT),--limit $(LIMIT)) $(if $(ONLY),--only '$(ONLY)')
 
 .PHONY: planted-copy
 planted-copy: setup ## Let a copied key ignore its peers; the other nodes must detect the conflicting signatures
@@ -197,12 +280,39 @@ planted-copy: setup ## Let a copied key ignore its peers; the other nodes must d
 
 .PHONY: planted-operator
 planted-operator: setup ## Inject bugs into the operator one at a time; the crash campaign must find each
-	@scripts/step.sh build-planted-operator cargo build --release --locked --workspace --features bizra-campaign/planted --bin bizra-planted-operator
-	@BIZRA_CLUSTER_BIN=$$(tools/cluster/build.sh) $(BIN)/bizra-planted-operator
+	@scripts/step.sh build-planted-operator cargo build --locked --workspace --features bizra-campaign/planted --bin bizra-planted-operator
+	@BIZRA_CLUSTER_BIN=$$(tools/cluster/build.sh control-plane) $(BIN)/bizra-planted-operator
+
+.PHONY: faults-node
+faults-node: binaries ## Test real validators with KILLS=300 kills, CUTS=100 power cuts and FLIPS=240 flipped bytes at RATE=400 (half an hour); JSON in target/faults/
+	@scripts/step.sh build-faults scripts/programs.sh bizra-faults
+	@tests/faults/run.sh $(BIN)/bizra-node --kills $(or $(KILLS),300) --cuts $(or $(CUTS),100) --flips $(or $(FLIPS),240) \
+		$(if $(RATE),--rate $(RATE)) $(if $(SEED),--seed $(SEED))
+
+.PHONY: soak
+soak: build-dist ## Run a devnet with ACCOUNTS=1000000 for MINUTES=30 at RATE=n and check for losses and slowdowns; MODE=fit|archive|default|foreign fills file systems of SIZE=1024 MiB instead; JSON in target/soak/
+	@scripts/step.sh build-faults $(BUILD_DIST) --bin bizra-faults
+ifdef MODE
+	@tests/faults/full.sh $(DIST) --mode $(MODE) $(if $(SIZE),--size $(SIZE)) $(if $(RATE),--rate $(RATE))
+else
+	@$(DIST)/bizra-faults soak --node $(DIST)/bizra-node --minutes $(or $(MINUTES),30) $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) $(if $(RATE),--rate $(RATE))
+endif
+
+.PHONY: flood
+flood: build-dist ## Flood validators with hostile clients and peers at RATE=3000, and measure P99 and memory; JSON in target/flood/
+	@scripts/step.sh build-faults $(BUILD_DIST) --bin bizra-faults
+	@$(DIST)/bizra-faults flood --node $(DIST)/bizra-node --rate $(or $(RATE),3000)
+
+.PHONY: mutate-crs
+mutate-crs: setup ## Edit every field of every resource TRANSITIONS=2000 times on a real API server; SEED=n replays a run; JSON in target/mutate/
+	@scripts/step.sh build-mutate-crs scripts/programs.sh bizra-mutate-crs
+	@BIZRA_CLUSTER_BIN=$$(tools/cluster/build.sh control-plane) $(BIN)/bizra-mutate-crs --transitions $(or $(TRANSITIONS),2000) $(if $(SEED),--seed $(SEED))
+
+##@ Benchmarks
 
 .PHONY: bench-scale
 bench-scale: setup ## Simulate finality and traffic for 4 to 100 validators in five regions; JSON in target/bench/
-	@scripts/step.sh build-simulator cargo build --release --locked --workspace --bin bizra-sim
+	@scripts/step.sh build-simulator scripts/programs.sh bizra-sim
 	@$(BIN)/bizra-sim scale --out target/bench/scale.json
 
 .PHONY: bench
@@ -246,53 +356,6 @@ bench-restore: build-dist ## Restore ACCOUNTS=1000000 accounts with eight transf
 	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
 	@tests/with.sh s3 -- $(DIST)/bizra-bench --node $(DIST)/bizra-node restore $(ACCOUNTS)
 
-.PHONY: faults-node
-faults-node: binaries ## Test real validators with KILLS=300 kills, CUTS=100 power cuts and FLIPS=240 flipped bytes at RATE=400 (half an hour); JSON in target/faults/
-	@scripts/step.sh build-faults cargo build --release --locked --workspace --bin bizra-faults
-	@tests/faults/run.sh $(BIN)/bizra-node --kills $(or $(KILLS),300) --cuts $(or $(CUTS),100) --flips $(or $(FLIPS),240) \
-		$(if $(RATE),--rate $(RATE)) $(if $(SEED),--seed $(SEED))
-
-.PHONY: soak
-soak: build-dist ## Run a devnet with ACCOUNTS=1000000 for MINUTES=30 at RATE=n and check for losses and slowdowns; MODE=fit|archive|default|foreign fills file systems of SIZE=1024 MiB instead; JSON in target/soak/
-	@scripts/step.sh build-faults $(BUILD_DIST) --bin bizra-faults
-ifdef MODE
-	@tests/faults/full.sh $(DIST) --mode $(MODE) $(if $(SIZE),--size $(SIZE)) $(if $(RATE),--rate $(RATE))
-else
-	@$(DIST)/bizra-faults soak --node $(DIST)/bizra-node --minutes $(or $(MINUTES),30) $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) $(if $(RATE),--rate $(RATE))
-endif
-
-.PHONY: upgrade
-upgrade: binaries ## Upgrade four validators from each release (or from OLD=path/to/bizra-node) one at a time under load; JSON in target/upgrade/
-	@scripts/step.sh build-faults cargo build --release --locked --workspace --bin bizra-faults
-ifdef OLD
-	@$(BIN)/bizra-faults upgrade --node $(BIN)/bizra-node --old "$(OLD)"
-else
-	@for release in ea1cc75 072e8a8; do \
-		scripts/step.sh "build-$$release" scripts/released.sh "$$release"; \
-		$(BIN)/bizra-faults upgrade --node $(BIN)/bizra-node --old "$$(scripts/released.sh "$$release")"; \
-		cp target/upgrade/upgrade.json "target/upgrade/$$release.json"; \
-	done
-endif
-
-.PHONY: upgrade-operator
-upgrade-operator: binaries ## Hand a running network from the operator of ea1cc75 to this one and back; no pod may be replaced
-	@scripts/step.sh build-released-operator scripts/released.sh ea1cc75 bizra-operator
-	@BIZRA_RELEASED=$$(dirname "$$(scripts/released.sh ea1cc75 bizra-operator)") \
-		tests/with.sh cluster -- tests/cargo-test.sh --test api_server -- --ignored upgrade::
-
-.PHONY: e2e-argocd
-e2e-argocd: binaries ## Install, change, heal and delete a network with a real Argo CD; no CRD, volume or key may be lost
-	@scripts/step.sh e2e-argocd tests/with.sh cluster edge argocd -- tests/cargo-test.sh --test api_server -- --ignored argocd::
-
-.PHONY: e2e-flux
-e2e-flux: binaries ## Package the chart with a real Flux, then install and upgrade the result
-	@scripts/step.sh e2e-flux tests/with.sh cluster flux -- tests/cargo-test.sh --test api_server -- --ignored flux::
-
-.PHONY: flood
-flood: build-dist ## Flood validators with hostile clients and peers at RATE=3000, and measure P99 and memory; JSON in target/flood/
-	@scripts/step.sh build-faults $(BUILD_DIST) --bin bizra-faults
-	@$(DIST)/bizra-faults flood --node $(DIST)/bizra-node --rate $(or $(RATE),3000)
-
 .PHONY: bench-edge
 bench-edge: build-dist ## Measure the latency that full nodes and gateways add at RATE=10000 (MODE=signed checks signatures); JSON in target/bench/edge.json
 	@scripts/step.sh build-bench-edge $(BUILD_DIST) --bin bizra-bench-edge
@@ -315,6 +378,7 @@ bench-traces: build-dist ## Measure throughput with and without tracing to a rea
 bench-peer: build-dist ## Compare BIZRA with stock and tuned CometBFT (20 minutes; less with MODE=signed|opaque or QUICK=1); JSON in target/bench/peer.json
 	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
 	@scripts/step.sh build-peer bench/cometbft/build.sh
+	@scripts/step.sh cometbft-unit tests/go-unit.sh bench/cometbft ./internal/...
 	@$(DIST)/bizra-bench --node $(DIST)/bizra-node $(if $(MODE),--mode $(MODE)) peer --programs "$$(bench/cometbft/build.sh)" $(if $(QUICK),--quick)
 
 .PHONY: bench-regions
@@ -330,52 +394,3 @@ bench-operator: build-dist ## Compare the operator with a minimal Go operator at
 	@scripts/step.sh build-bench-peer bench/operator/peer/build.sh
 	@BIZRA_CLUSTER_BIN=$$(BIZRA_CLUSTER_SOURCE=1 tools/cluster/build.sh) $(DIST)/bizra-bench-operator --operator $(DIST)/bizra-operator \
 		--peer "$$(bench/operator/peer/build.sh)" $(if $(QUICK),--quick)
-
-.PHONY: mutate-crs
-mutate-crs: setup ## Edit every field of every resource TRANSITIONS=2000 times on a real API server; SEED=n replays a run; JSON in target/mutate/
-	@scripts/step.sh build-mutate-crs cargo build --release --locked --workspace --bin bizra-mutate-crs
-	@BIZRA_CLUSTER_BIN=$$(tools/cluster/build.sh) $(BIN)/bizra-mutate-crs --transitions $(or $(TRANSITIONS),2000) $(if $(SEED),--seed $(SEED))
-
-.PHONY: cluster-up
-cluster-up: ## Start the embedded five-node Kubernetes, or the one that CLUSTER names
-	@scripts/cluster.sh up
-
-.PHONY: cluster-down
-cluster-down: ## Stop the cluster and remove everything it created
-	@scripts/cluster.sh down
-
-.PHONY: cluster-status
-cluster-status: ## Show the state of the cluster
-	@scripts/cluster.sh status
-
-.PHONY: image
-image: setup ## Build the container image, with all stores, and load it into every node
-	@scripts/step.sh build-image cargo build --release --locked --workspace $(ALL_STORES) --bin bizra-image
-	@scripts/cluster.sh image
-
-.PHONY: release
-release: setup ## Write the chart, manifests, SBOMs and checksums to dist/ (IMAGE=registry/bizra@sha256:… VERSION=0.2.0; DOWNLOADS=https://… adds the krew plugin)
-	@command -v cargo-cyclonedx >/dev/null || scripts/step.sh build-cyclonedx cargo install --locked cargo-cyclonedx --version 0.5.7
-	@test -z "$(DOWNLOADS)" || $(MAKE) --no-print-directory binaries
-	@DOWNLOADS="$(DOWNLOADS)" scripts/release.sh
-
-.PHONY: generate
-generate: binaries ## Write all generated files: the CRDs and the references in docs/reference
-	@scripts/generate.sh $(BIN)
-
-.PHONY: docs
-docs: ## Build the manual as a searchable site in target/site
-	@scripts/docs.sh build
-
-.PHONY: fmt
-fmt: ## Format the code
-	@cargo fmt --all
-	@gofmt -w tools/cluster bench/cometbft bench/operator/peer
-
-.PHONY: lint
-lint: setup ## Check formatting, lints and licenses
-	@scripts/lint.sh
-
-.PHONY: clean
-clean: ## Remove build products, but not the cache
-	@rm -rf target

@@ -29,7 +29,7 @@ make_image() {
     # Create the directory before root does, so that the user can write to it.
     mkdir -p "$(dirname "$archive")"
     if command -v apt-get >/dev/null; then
-        "$root/scripts/as-root.sh" "$root/tools/cluster/image.sh" "${CARGO_TARGET_DIR:-$root/target}/release" "$image" "$archive"
+        "$root/scripts/as-root.sh" "$root/tools/cluster/image.sh" "${CARGO_TARGET_DIR:-$root/target}/debug" "$image" "$archive"
     else
         docker build --tag "$image" "$root"
         docker save --output "$archive" "$image"

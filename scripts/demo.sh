@@ -8,7 +8,7 @@ cd "$root"
 cluster=${CLUSTER:-embedded}
 image=${BIZRA_IMAGE:-localhost/bizra:dev}
 transactions=${TRANSACTIONS:-10000}
-node=${CARGO_TARGET_DIR:-$root/target}/release/bizra-node
+node=${CARGO_TARGET_DIR:-$root/target}/debug/bizra-node
 
 scripts/check.sh demo
 [[ $cluster != embedded ]] || . scripts/sudo-session.sh

@@ -12,7 +12,6 @@ trap 'kill "$!" 2>/dev/null' EXIT
 scripts/setup.sh
 wait
 trap - EXIT
-# Build with the features of the whole workspace, so that later builds reuse the dependencies.
-scripts/step.sh build-node cargo build --release --locked --workspace --bin bizra-node
+scripts/step.sh build-node scripts/programs.sh bizra-node
 echo "bizra-node devnet --rate ${RATE:-500}"
-exec "${CARGO_TARGET_DIR:-$root/target}/release/bizra-node" devnet --dir "${DIR:-devnet}" --rate "${RATE:-500}" "$@"
+exec "${CARGO_TARGET_DIR:-$root/target}/debug/bizra-node" devnet --dir "${DIR:-devnet}" --rate "${RATE:-500}" "$@"

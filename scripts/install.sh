@@ -17,6 +17,12 @@ if [[ $cluster == existing ]] && kubectl get crd networks.bizra.io >/dev/null 2>
     exit 1
 fi
 
+if [[ $cluster == existing && $image == localhost/bizra:dev ]]; then
+    echo "install.sh: the cluster of $KUBECONFIG cannot pull $image. Nothing was changed." >&2
+    echo "Push the image (docs/install.md), then add its name to the command: BIZRA_IMAGE=registry.example.com/bizra:TAG" >&2
+    exit 1
+fi
+
 if [[ ${1:-} != --no-build ]]; then
     "$root/scripts/setup.sh"
     "$here/build.sh"
@@ -32,7 +38,7 @@ else
     helm=${BIZRA_HELM:-helm}
 fi
 # Annotate the pod with the binary's hash, so that a new image under the same tag restarts the operator.
-revision=$(sha256sum "${BIZRA_IMAGE_ARCHIVE:-${CARGO_TARGET_DIR:-$root/target}/release/bizra-image}" | cut -c 1-12)
+revision=$(sha256sum "${BIZRA_IMAGE_ARCHIVE:-${CARGO_TARGET_DIR:-$root/target}/debug/bizra-image}" | cut -c 1-12)
 echo "helm upgrade --install bizra charts/bizra-operator --namespace bizra-system --create-namespace"
 "$root/scripts/step.sh" "helm${BIZRA_CLUSTER_NAME:+-$BIZRA_CLUSTER_NAME}" "$helm" upgrade --install bizra "$root/charts/bizra-operator" \
     --namespace bizra-system --create-namespace --wait --timeout 600s \

@@ -10,10 +10,15 @@ check() {
 }
 
 check format cargo fmt --all --check
-check clippy cargo clippy --release --locked --workspace --all-targets --features bizra-projections/all-stores -- --deny warnings
+clippy=(cargo clippy --locked --workspace --keep-going --features bizra-projections/all-stores)
+check clippy "${clippy[@]}" --all-targets -- --deny warnings
+# --all-targets omits the test programs that have `test = false`.
+check clippy-system-tests "${clippy[@]}" --test '*' -- --deny warnings
+check version scripts/lint-version.sh
+check workflows scripts/lint-workflows.sh
 check features scripts/lint-features.sh
 # The test summary in CI fails on any other reason, but only after the whole suite has run.
-check ignore-reasons bash -c '! git grep -nE "^ *#\[ignore" -- "*.rs" | grep -v "; make test-all runs it\"]$"'
+check ignore-reasons bash -c '! git grep -nE "^ *#\[ignore" -- "*.rs" | grep -vE "; make (test-system|test-all|model-operator) runs it\"]$"'
 check gofmt bash -c 'test -z "$(gofmt -l tools/cluster bench/cometbft bench/operator/peer | tee /dev/stderr)"'
 check go-vet bash -c '. scripts/go-settings.sh && cd tools/cluster && go_skip_optimization && go vet ./cmd/{agent,cluster,pause} ./csi/... ./internal/... ./policy/...'
 # client-go's generated clients import every API group, which takes minutes to compile. Use internal/kube instead.

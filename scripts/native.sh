@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # native.sh: provides prebuilt native dependencies: RocksDB, which takes longer to compile than everything else
-# together, jemalloc, and protoc if the installed one is too old. It prints nothing if all are present.
+# together, and jemalloc. It also selects the shared build directory. It prints nothing if all are present.
 #
 # The RocksDB project publishes a build for Java that has the exact version in Cargo.lock and exports the whole C API.
 # It is cached for all checkouts, and .cargo/native.toml, which .cargo/config.toml includes, points to it. If it cannot
@@ -13,13 +13,10 @@ cache=${BIZRA_CACHE:-$HOME/.cache/bizra}/native
 settings=$root/.cargo/native.toml
 machine=$(uname -m)
 rocksdb=$(sed -nE '/^name = "librocksdb-sys"$/{n;s/^version = ".*\+(.*)"$/\1/p}' "$root/Cargo.lock")
-protoc=3.25.8
 
 checksum() {
     case $1 in
         rocksdbjni-11.8.1-linux64.jar) echo 826c39c35f6a59b7ec9833dd0a813188f310506129ef5e19518611ddbc67ad2d ;;
-        protoc-3.25.8-linux-x86_64.exe) echo e34121274da8409bc86c093b868e05df198cbe1f5017202a560866390ae3d6ec ;;
-        protoc-3.25.8-linux-aarch_64.exe) echo 4e4d9f8a17b2d0f3aa5eb6e668e2a9b36be95e6f6900e73ae9776aa20f958450 ;;
         *) echo "no checksum is pinned for $1" >&2; return 1 ;;
     esac
 }
@@ -50,18 +47,10 @@ fetch_rocksdb() {
 compile_rocksdb() {
     # The settings would make this build look for the library that it is about to produce.
     rm -f "$settings"
-    (cd "$root" && CARGO_TARGET_DIR=$cache/build CARGO_PROFILE_RELEASE_OPT_LEVEL=2 \
-        cargo build --release --locked --package librocksdb-sys) || return
+    (cd "$root" && CARGO_TARGET_DIR=$cache/build cargo build --release --locked --package librocksdb-sys) || return
     find "$cache/build/release/build" -name librocksdb.a -exec cp {} "$1/" \;
     rm -rf "$cache/build"
     [[ -f $1/librocksdb.a ]]
-}
-
-fetch_protoc() {
-    "$here/packages.sh" <(printf 'mvn maven\n') || return
-    fetch com.google.protobuf protoc "$protoc" exe "linux-${machine/aarch64/aarch_64}" "$1" || return
-    mv "$1"/*.exe "$1/protoc"
-    chmod 755 "$1/protoc"
 }
 
 # provide DIRECTORY FUNCTION...: fills a directory, once for all checkouts, with the first function that succeeds.
@@ -91,18 +80,17 @@ provide() {
 
 library=$cache/rocksdb-$rocksdb-$machine
 provide "$library" fetch_rocksdb compile_rocksdb
-wanted="[env]
+wanted="[build]
+build-dir = \"${cache%/*}/build\"
+rustc-workspace-wrapper = \"scripts/rustc.sh\"
+
+[env]
+# Clippy replaces the wrapper, but checks the workspace again when this path changes.
+CLIPPY_CONF_DIR = { value = \".\", relative = true }
 ROCKSDB_LIB_DIR = \"$library\""
-installed=$(protoc --version 2>/dev/null | awk '{print $2}')
-if [[ $(printf '%s\n3.15\n' "${installed:-0}" | sort --version-sort | head -n 1) != 3.15 ]]; then
-    provide "$cache/protoc-$protoc-$machine" fetch_protoc
-    wanted+="
-PROTOC = \"$cache/protoc-$protoc-$machine/protoc\""
-fi
-# Use Debian's build of jemalloc. On other systems Cargo compiles it, which takes a minute.
+# Use Debian's build of jemalloc. If it cannot be installed, Cargo compiles it, which takes a minute.
 allocator=$(compgen -G '/usr/lib/*/libjemalloc_pic.a' || true)
-if [[ -z $allocator ]] && command -v apt-get >/dev/null; then
-    "$here/packages.sh" <(echo '/usr/lib/*/libjemalloc_pic.a libjemalloc-dev')
+if [[ -z $allocator ]] && "$here/packages.sh" <(echo '/usr/lib/*/libjemalloc_pic.a libjemalloc-dev') 2>/dev/null; then
     allocator=$(compgen -G '/usr/lib/*/libjemalloc_pic.a')
 fi
 [[ -z $allocator ]] || wanted+="
@@ -110,9 +98,8 @@ JEMALLOC_OVERRIDE = \"$allocator\""
 wanted+='
 OPENSSL_NO_VENDOR = "1"
 ZSTD_SYS_USE_PKG_CONFIG = "1"
-# librdkafka reads only CFLAGS. Other C code reads HOST_CFLAGS after it, and so stays optimized.
-CFLAGS = "-O0 -g0"
-HOST_CFLAGS = "-O2"'
+# librdkafka ignores the profile, and would have debug information.
+CFLAGS = "-g0"'
 if [[ -f $library/librocksdb.a ]]; then
     wanted+='
 ROCKSDB_STATIC = "1"'

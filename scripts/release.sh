@@ -16,7 +16,7 @@ version=$(scripts/lint-version.sh --print)
     fail "VERSION is $VERSION, but the programs report $version; omit VERSION, or change the version in Cargo.toml"
 [[ $programs != no || -z ${DOWNLOADS:-} ]] || fail "the krew manifest needs the plugin; omit DOWNLOADS or PROGRAMS=no"
 if ! command -v helm >/dev/null || ! command -v kubectl >/dev/null; then
-    PATH=$PATH:${BIZRA_CLUSTER_BIN:-$(tools/cluster/control-plane.sh)}
+    PATH=$PATH:${BIZRA_CLUSTER_BIN:-$(tools/cluster/build.sh control-plane)}
 fi
 work=$(mktemp -d)
 trap 'rm -rf -- "$work"' EXIT

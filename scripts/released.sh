@@ -13,15 +13,21 @@ if [[ ! -x $binary || ! -d $folder/crds ]]; then
     git -C "$root" archive "$1" crds | tar --extract --directory "$folder"
 fi
 if [[ ! -x $binary ]]; then
-    mkdir -p "$folder/source"
-    git -C "$root" archive "$1" | tar --extract --directory "$folder/source"
-    # Links the same RocksDB as this checkout instead of compiling it.
-    native=$root/.cargo/native.toml
-    settings=()
-    [[ ! -f $native ]] || settings=(--config "$native")
-    (cd "$folder/source" && CARGO_TARGET_DIR=$folder/target CARGO_PROFILE_RELEASE_DEBUG=0 cargo build --release --locked \
-        --package "$program" --bin "$program" "${settings[@]}") >&2
-    mv "$folder/target/release/$program" "$binary"
-    rm -rf "$folder/source" "$folder/target"
+    "$root/scripts/setup.sh" <(echo protoc protobuf-compiler)
+    # All releases are built in one place, one at a time, so that they share their dependencies.
+    source=${folder%/*}/source
+    exec 9>"$source.lock"
+    flock 9
+    rm -rf "$source"
+    mkdir "$source"
+    # With the commit's modification times, Cargo would take another release's crates as current.
+    git -C "$root" archive "$1" | tar --extract --touch --directory "$source"
+    # Use this checkout's development profile and prebuilt libraries.
+    awk '/^\[/ { wanted = /^\[profile\.dev/ } wanted' "$root/Cargo.toml" >"$source/profile.toml"
+    (cd "$source" && CARGO_INCREMENTAL=0 RUSTC_WORKSPACE_WRAPPER='' cargo build --locked --target-dir target \
+        --package "$program" --bin "$program" --config profile.toml --config "$root/.cargo/native.toml") >&2
+    install "$source/target/debug/$program" "$binary.new"
+    mv "$binary.new" "$binary"
+    rm -rf "$source"
 fi
 echo "$binary"

@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# cargo-test.sh [--as-root] [--benchmarks] ARGUMENT...: runs `cargo test` for the workspace. Selecting a single package
-# instead would change the features of shared dependencies and recompile them, so select tests with --lib, --test NAME
-# and filters. The benchmark crates are included only with --benchmarks.
+# cargo-test.sh [--as-root] ARGUMENT...: runs `cargo test` for the workspace, or for the packages that --package names.
+# It fails if the arguments select no test. With TEST_LIST=1, it only prints the selected tests.
 #
 # With --as-root, the test binaries run as root; Cargo does not. A binary that hangs is stopped after TEST_HANG_SECONDS.
 set -euo pipefail
@@ -12,10 +11,9 @@ if [[ ${1:-} == --as-root ]]; then
     runner="$root/scripts/as-root.sh $runner"
     shift
 fi
-excluded=(--exclude 'bizra-bench*')
-if [[ ${1:-} == --benchmarks ]]; then
-    excluded=()
-    shift
-fi
-export "CARGO_TARGET_$(rustc --print host-tuple | tr a-z- A-Z_)_RUNNER=$runner"
-exec cargo test --release --locked --workspace ${excluded[@]+"${excluded[@]}"} --no-fail-fast "$@"
+[[ " $* " == *" --package "* ]] || set -- --workspace "$@"
+variable=CARGO_TARGET_$(rustc --print host-tuple | tr a-z- A-Z_)_RUNNER
+selected=$(env "$variable=$root/tests/list.sh" cargo test --locked "$@")
+[[ -n $selected ]] || { echo "cargo-test.sh: no test is selected by: $*; check the filters, and --include-ignored" >&2; exit 1; }
+[[ -z ${TEST_LIST:-} ]] || { echo "$selected"; exit; }
+exec env "$variable=$runner" cargo test --locked --no-fail-fast "$@"

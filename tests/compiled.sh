@@ -9,4 +9,4 @@ rm -rf "$target/source"
 mkdir -p "$target/source"
 (cd "$root" && git ls-files -z --cached --others --exclude-standard | xargs -0 cp --preserve=timestamps --parents --target-directory "$target/source")
 cd "$target/source"
-cargo test --release --locked --package bizra-node --target-dir "$target"
+cargo test --release --locked --package bizra-node --package bizra-node-core --target-dir "$target"

@@ -31,20 +31,19 @@ run_mutants() {
     shift 2
     # cargo-mutants builds a temporary copy of the tree. The memory limit stops a mutant that allocates without bound.
     # The tests take seconds, so the timeout of one minute only stops a mutant that loops.
-    scripts/step.sh "mutants-$name" env -u CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=0 bash -c '
+    scripts/step.sh "mutants-$name" env -u CARGO_TARGET_DIR bash -c '
         ulimit -v 8388608
         "$@"
         status=$?
         [[ $status -eq 0 || $status -eq 2 || $status -eq 3 ]]' _ \
         "$tool" mutants --jobs 1 --no-shuffle --timeout 60 --colors never --output "$out/$name" ${filter:+--re "$filter"} \
-        --package "$package" "$@" || exit 1
+        --cargo-arg="--config=profile.dev.package.$package.opt-level=0" --package "$package" "$@" || exit 1
 }
 
 rm -rf "$out"
 mkdir -p "$out"
 run_mutants signing-record bizra-driver -- --locked --lib -- signing_record golden
-# Build only the node's unit tests: its integration tests would be linked again for every mutant.
-run_mutants record-file bizra-node --cargo-arg=--lib -- --locked -- consensus::record_file
+run_mutants record-file bizra-node-core --cargo-arg=--lib -- --locked -- consensus::record_file
 run_mutants simplex bizra-simplex -- --locked --lib --tests
 
 # named: converts "file:line:column: mutation" to the format of the survivors file, which does not depend on line

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # with.sh TOOL... -- COMMAND...: downloads or builds the third-party programs that tests need, and runs a command with
 # environment variables that point to them. A variable that is already set is kept, so that another installation can be
-# used.
+# used. A TOOL can also be one of our programs, such as bizra-node, which is then built.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
@@ -12,10 +12,14 @@ provide() {
     export "$1=$path"
 }
 
+programs=()
 while [[ $1 != -- ]]; do
+    # Listing tests needs no tools.
+    [[ -z ${TEST_LIST:-} ]] || { shift; continue; }
     case $1 in
-        cluster)
-            provide BIZRA_CLUSTER_BIN tools/cluster/build.sh
+        bizra-* | kubectl-bizra) programs+=("$1") ;;
+        cluster | control-plane)
+            provide BIZRA_CLUSTER_BIN tools/cluster/build.sh "$1"
             # The API server takes about half of these tests' CPU time. Let it collect garbage less often.
             export GOGC=${GOGC:-400} GOMEMLIMIT=${GOMEMLIMIT:-2GiB}
             ;;
@@ -37,6 +41,10 @@ while [[ $1 != -- ]]; do
             ;;
         python) provide BIZRA_PYTHON_PATH sdk/python/test.sh environment ;;
         browser) "$root/scripts/packages.sh" "$root/tests/packages-all.txt" ;;
+        released-operator)
+            provide BIZRA_RELEASED scripts/released.sh ea1cc75 bizra-operator
+            BIZRA_RELEASED=${BIZRA_RELEASED%/bizra-operator}
+            ;;
         oldest-kubernetes)
             provide BIZRA_KUBERNETES tools/cluster/oldest.sh
             export BIZRA_HELM=$BIZRA_KUBERNETES/helm
@@ -46,5 +54,6 @@ while [[ $1 != -- ]]; do
     shift
 done
 shift
-export BIZRA_NODE_BINARY=${BIZRA_NODE_BINARY:-${CARGO_TARGET_DIR:-$root/target}/release/bizra-node}
+[[ ${#programs[@]} -eq 0 ]] || "$root/scripts/programs.sh" "${programs[@]}"
+export BIZRA_NODE_BINARY=${BIZRA_NODE_BINARY:-${CARGO_TARGET_DIR:-$root/target}/debug/bizra-node}
 exec "$@"

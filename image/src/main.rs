@@ -13,10 +13,11 @@ const _: () = assert!(!bizra_operator::planted::PLANTABLE, "only the crash campa
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
+    bizra_monitoring::record_commit!();
     let called = std::env::args_os().next().unwrap_or_default();
     match Path::new(&called).file_name().and_then(|name| name.to_str()) {
         Some("bizra-operator") => bizra_operator::command::CommandLine::parse().run(),
         Some("bizra-projection") => bizra_projection::command::CommandLine::parse().run(),
-        _ => bizra_node::cli::main(),
+        _ => bizra_node_cli::main(),
     }
 }

@@ -1,7 +1,7 @@
 //! Generates the gRPC types; the file descriptor set serves reflection.
 
-fn main() -> std::io::Result<()> {
-    let out = std::path::PathBuf::from(std::env::var("OUT_DIR").map_err(std::io::Error::other)?);
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let out = std::path::PathBuf::from(std::env::var("OUT_DIR")?);
     let files = [
         "accounts",
         "admin",
@@ -20,6 +20,9 @@ fn main() -> std::io::Result<()> {
     for file in &files {
         println!("cargo::rerun-if-changed={file}");
     }
+    let mut compiler = protox::Compiler::new(["proto"])?;
+    compiler.include_imports(true).include_source_info(true).open_files(files)?;
+    std::fs::write(out.join("bizra.bin"), compiler.encode_file_descriptor_set())?;
     tonic_prost_build::configure()
         .bytes(".bizra.node.v1.Frame")
         .bytes(".bizra.node.v1.SubmitRequest")
@@ -27,6 +30,6 @@ fn main() -> std::io::Result<()> {
         .bytes(".bizra.node.v1.ExchangeRequest")
         .bytes(".bizra.node.v1.ExchangeResponse")
         .btree_map(".bizra.node.v1.PeeringStatus")
-        .file_descriptor_set_path(out.join("bizra.bin"))
-        .compile_protos(&files, &["proto".to_owned()])
+        .compile_fds(compiler.file_descriptor_set())?;
+    Ok(())
 }

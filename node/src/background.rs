@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 const NICENESS: i32 = 10;
 
 /// Lowers the priority of the calling thread. Does nothing if that is not permitted.
-pub(crate) fn yield_here() {
+pub fn yield_here() {
     let _ = setpriority_process(None, NICENESS);
 }
 

@@ -7,12 +7,12 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 /// The mode of a file that only its owner may access.
-pub(crate) const PRIVATE_MODE: u32 = 0o600;
+pub const PRIVATE_MODE: u32 = 0o600;
 /// The mode of a file whose access only the umask restricts.
 pub(crate) const DEFAULT_MODE: u32 = 0o666;
 
 /// Writes a file atomically. Until [`sync_parent`], a power failure can restore the previous content.
-pub(crate) fn replace_file(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
+pub fn replace_file(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     let temporary = path.with_added_extension("new");
     let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&temporary)?;
     file.write_all(content)?;

@@ -4,12 +4,12 @@ use bizra_proto::ceremony::decode_hex;
 
 /// Parses hex in either case, with an optional `0x` prefix and surrounding whitespace. Files use a single strict form
 /// instead.
-pub(crate) fn parse<const N: usize>(text: &str) -> Option<[u8; N]> {
+pub fn parse<const N: usize>(text: &str) -> Option<[u8; N]> {
     decode_hex(&digits(text).to_ascii_lowercase())
 }
 
 /// Removes surrounding whitespace and a `0x` prefix.
-pub(crate) fn digits(text: &str) -> &str {
+pub fn digits(text: &str) -> &str {
     let text = text.trim();
     text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")).unwrap_or(text)
 }

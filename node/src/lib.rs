@@ -1,5 +1,5 @@
-//! A BIZRA validator or full node. [`node`] starts the components and connects them, and [`cli`] is the entry point of
-//! the `bizra-node` binary.
+//! A BIZRA validator or full node. [`node`] starts the components and connects them. The `bizra-node` binary and
+//! its commands are in `node/cli`.
 //!
 //! A transaction passes through the modules in this order:
 //!
@@ -26,32 +26,31 @@
 pub mod api;
 #[cfg(test)]
 mod atomic_testing;
-mod background;
+pub mod background;
 pub mod backup;
 pub mod block_store;
 #[cfg(test)]
 mod chain_testing;
-pub mod cli;
-mod clock;
+pub mod clock;
 pub mod configuration;
 pub mod connections;
 pub mod consensus;
 pub mod event_store;
-mod folder;
+pub mod folder;
 mod generations;
 #[cfg(test)]
 mod golden;
-mod hexadecimal;
+pub mod hexadecimal;
 pub mod history;
 pub mod identity;
 pub mod light;
-mod memo;
+pub mod memo;
 pub mod mempool;
-mod metrics;
+pub mod metrics;
 pub mod monitoring;
 pub mod node;
 pub mod p2p;
-mod parallel;
+pub mod parallel;
 pub mod peering;
 pub mod recovery;
 pub mod relay;

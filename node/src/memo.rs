@@ -3,11 +3,11 @@
 use bizra_transaction::AnyTransaction;
 
 /// The memo of an encoded transaction, if it has one.
-pub(crate) fn of(transaction: &[u8]) -> Option<&[u8]> {
+pub fn of(transaction: &[u8]) -> Option<&[u8]> {
     Some(AnyTransaction::decode_any(transaction).ok()?.action.memo()).filter(|memo| !memo.is_empty())
 }
 
 /// The memo as text, if it is printable UTF-8.
-pub(crate) fn text(memo: &[u8]) -> Option<&str> {
+pub fn text(memo: &[u8]) -> Option<&str> {
     std::str::from_utf8(memo).ok().filter(|text| !text.is_empty() && !text.chars().any(char::is_control))
 }

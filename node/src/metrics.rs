@@ -17,7 +17,7 @@ use crate::state::LedgerMetrics;
 const DUPLICATES: [&str; 2] = ["`bizra_consensus_finalized_height`", "`bizra_consensus_view`"];
 
 /// Returns a Markdown table with a row for each metric of a node.
-pub(crate) fn table() -> Result<String, prometheus::Error> {
+pub fn table() -> Result<String, prometheus::Error> {
     let registry = Registry::of_process()?;
     monitoring::register_metrics(&registry)?;
     ConsensusMetrics::new(&registry)?;

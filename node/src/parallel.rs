@@ -11,7 +11,7 @@ static CORES: LazyLock<usize> = LazyLock::new(|| thread::available_parallelism()
 ///
 /// The first piece runs on the calling thread, and each other on a new one. Choose `piece_min` so that a piece takes
 /// at least a millisecond. The number of pieces differs between nodes, so the combined result must not depend on it.
-pub(crate) fn map_pieces<T: Sync, R: Send>(items: &[T], piece_min: usize, work: impl Fn(&[T]) -> R + Sync) -> Vec<R> {
+pub fn map_pieces<T: Sync, R: Send>(items: &[T], piece_min: usize, work: impl Fn(&[T]) -> R + Sync) -> Vec<R> {
     map_in((items.len() / piece_min).clamp(1, *CORES), items, &work)
 }
 

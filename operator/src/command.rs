@@ -34,7 +34,8 @@ Examples:
 
 /// Run BIZRA validator networks on Kubernetes.
 #[derive(Parser)]
-#[command(name = "bizra-operator", version, after_help = EXAMPLES)]
+#[command(name = "bizra-operator", after_help = EXAMPLES)]
+#[command(version = bizra_monitoring::version::with_commit())]
 pub struct CommandLine {
     #[command(subcommand)]
     command: Command,

@@ -148,9 +148,7 @@ impl Metrics {
             )?,
             registry,
         };
-        let build = Opts::new("bizra_operator_build_info", "Always 1; the label gives the version of the binary.");
-        let build = register(&metrics.registry, IntGaugeVec::new(build, &["version"])?)?;
-        build.with_label_values(&[env!("CARGO_PKG_VERSION")]).set(1);
+        register(&metrics.registry, bizra_monitoring::version::metric("bizra_operator_build_info")?)?;
         Ok(metrics)
     }
 

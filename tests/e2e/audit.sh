@@ -21,8 +21,8 @@ finish() {
 }
 on_exit finish
 "$here/test.sh" "$@"
-"$root/scripts/step.sh" build-audit cargo build --release --locked --workspace --bin bizra-audit-rbac
+"$root/scripts/step.sh" build-audit cargo build --locked --workspace --bin bizra-audit-rbac
 KUBECONFIG=$("$root/scripts/cluster.sh" kubeconfig)
-export KUBECONFIG
-"${CARGO_TARGET_DIR:-$root/target}/release/bizra-audit-rbac" "${log:-$(dirname "$KUBECONFIG")/logs/audit.log}" \
+export KUBECONFIG BIZRA_E2E_KUBECONFIG=$KUBECONFIG
+"${CARGO_TARGET_DIR:-$root/target}/debug/bizra-audit-rbac" "${log:-$(dirname "$KUBECONFIG")/logs/audit.log}" \
     "$root/target/audit/rbac.json"

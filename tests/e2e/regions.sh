@@ -8,6 +8,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . scripts/on-exit.sh
 [[ ${CLUSTER:-embedded} == embedded ]] ||
     { echo "regions.sh: these scenarios create embedded clusters; run them without CLUSTER and KUBECONFIG" >&2; exit 1; }
+[[ $# -gt 0 ]] || set -- ""
+scenarios=(tests/with.sh s3 -- tests/cargo-test.sh --as-root --test e2e -- --include-ignored --nocapture --test-threads 1 "${@/#/regions::}")
+[[ -z ${TEST_LIST:-} ]] || exec "${scenarios[@]}"
 unset BIZRA_CLUSTER_NAME BIZRA_CLUSTER_NODES
 . scripts/sudo-session.sh
 scripts/setup.sh
@@ -30,5 +33,5 @@ on_exit finish
 # Every cluster gets the same image, even if another build replaces the archive meanwhile.
 cp "${BIZRA_IMAGE_ARCHIVE:-$cache/image/bizra.tar}" "$work/bizra.tar"
 export BIZRA_IMAGE_ARCHIVE=$work/bizra.tar TEST_HANG_SECONDS=${TEST_HANG_SECONDS:-21600}
-[[ $# -gt 0 ]] || set -- ""
-tests/with.sh s3 -- tests/cargo-test.sh --as-root --test e2e -- --ignored --nocapture --test-threads 1 "${@/#/regions::}"
+# The scenarios use only the clusters that they create.
+KUBECONFIG=/dev/null BIZRA_E2E_KUBECONFIG=/dev/null "${scenarios[@]}"

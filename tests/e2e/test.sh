@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # test.sh [MODE] [ARGUMENT...]: runs end-to-end tests on the cluster, which is stopped afterward unless it was running before.
 #
-#   ordinary   the scenarios that `make test` runs (default); arguments select tests by name
-#   all        every scenario; with BIZRA_E2E_LONG=1, the long faults last five minutes
-#   pages      the commands of the installation page and the README
-#   alerts     networks that Prometheus and Alertmanager watch, first for QUIET=60 minutes without a fault
-#   restore    a chain that is restored from its backup in a new cluster, twice
-#   repeat     each fault several times, with a table of recovery times; arguments go to bizra-e2e-repeat
-#   modules    only prints the modules that `all` runs
+#   ordinary      the scenarios that `make test-system` runs (default); arguments select tests by name
+#   all           every scenario; with BIZRA_E2E_LONG=1, the long faults last five minutes
+#   pages         the commands of the installation page and the README
+#   alerts        networks that Prometheus and Alertmanager watch, first for QUIET=60 minutes without a fault
+#   restore       a chain that is restored from its backup in a new cluster, twice
+#   repeat        each fault several times, with a table of recovery times; arguments go to bizra-e2e-repeat
+#   installation  the release chart and the Kustomize manifests, each until a Network is Ready
 #
 # With BIZRA_LOGS=1, every log line of the product's pods is sent to a real OpenSearch, which must accept all of them.
 set -euo pipefail
@@ -15,15 +15,17 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . scripts/on-exit.sh
 mode=ordinary
 case ${1:-} in
-    ordinary | all | pages | alerts | restore | repeat | modules)
+    ordinary | all | pages | alerts | restore | repeat | installation)
         mode=$1
         shift
         ;;
 esac
 cluster=${CLUSTER:-embedded}
-bin=${CARGO_TARGET_DIR:-$PWD/target}/release
+bin=${CARGO_TARGET_DIR:-$PWD/target}/debug
 if [[ $mode == alerts ]]; then
     modules=(dashboards alerts)
+elif [[ $mode == installation ]]; then
+    modules=(installation)
 elif [[ $cluster != embedded ]]; then
     # Host faults and a second image need the embedded cluster.
     modules=(on_kubernetes ends security)
@@ -31,55 +33,57 @@ elif [[ ${BIZRA_CLUSTER_FAMILY:-} == ipv6 ]]; then
     # The other modules do not depend on the address family.
     modules=(on_kubernetes platforms gateway security)
 else
-    mapfile -t modules < <(sed -nE 's/^mod ([a-z_]+);$/\1/p' tests/e2e/tests/it/main.rs | grep -vxE 'alerts|backup|dashboards|install_page|readme|regions')
+    mapfile -t modules < <(sed -nE 's/^mod ([a-z_]+);$/\1/p' tests/e2e/tests/it/main.rs | grep -vxE 'alerts|backup|dashboards|install_page|installation|readme|regions')
 fi
-[[ $mode != modules ]] || { printf '%s\n' "${modules[@]}"; exit 0; }
 
-[[ $cluster != embedded ]] || . scripts/sudo-session.sh
-ran_before=yes
-scripts/cluster.sh status >/dev/null 2>&1 || ran_before=no
-logs=
+filters=("$@")
+[[ $# -gt 0 ]] || filters=("${modules[@]/%/::}")
+tools=() as_root=() logs='' ran_before=no
+# The scenarios signal the embedded cluster's processes and change its volumes and links.
+[[ $cluster != embedded ]] || tools=(postgres kafka) as_root=(--as-root)
+[[ $mode != alerts ]] || tools+=(alertmanager prometheus-kubernetes)
+
 finish() {
     [[ -z $logs ]] || scripts/as-root.sh kill "$logs" 2>/dev/null || true
     [[ $ran_before == yes ]] || scripts/cluster.sh down
 }
-on_exit finish
-scripts/install.sh
-KUBECONFIG=$(scripts/cluster.sh kubeconfig)
-export KUBECONFIG
-tools=() as_root=()
-if [[ $cluster == embedded ]]; then
+start_cluster() {
+    local selected
+    [[ $cluster != embedded ]] || . scripts/sudo-session.sh
+    ! scripts/cluster.sh status >/dev/null 2>&1 || ran_before=yes
+    if [[ $mode =~ ^(restore|installation|pages)$ && ($cluster != embedded || $ran_before == yes) ]]; then
+        echo "test.sh: this test destroys what is in its cluster; use the embedded one, and run make cluster-down first" >&2
+        exit 1
+    fi
+    [[ $mode != restore ]] || scripts/packages.sh <(echo age age)
+    on_exit finish
+    scripts/install.sh
+    KUBECONFIG=$(scripts/cluster.sh kubeconfig)
+    export KUBECONFIG BIZRA_E2E_KUBECONFIG=$KUBECONFIG
+    [[ $cluster == embedded ]] || return 0
     BIZRA_CLUSTER_BIN=${BIZRA_CLUSTER_BIN:-$(tools/cluster/build.sh)}
     # Tests call the cluster's own program, which does not know the cache.
     BIZRA_CLUSTER_DIR=${BIZRA_CLUSTER_DIR:-${BIZRA_CACHE:-$HOME/.cache/bizra}/cluster/run}
     export BIZRA_CLUSTER_BIN BIZRA_CLUSTER_DIR PATH=$PATH:$BIZRA_CLUSTER_BIN
-    # The scenarios signal the cluster's processes and change its volumes and links.
-    tools=(postgres kafka) as_root=(--as-root)
-fi
-filters=("$@")
-[[ $# -gt 0 ]] || filters=("${modules[@]/%/::}")
-# The scenarios run as root and must not compile anything, so their images are loaded here.
-if [[ $mode == all && $cluster == embedded ]]; then
-    selected=$(tests/cargo-test.sh --test e2e -- --list "${filters[@]}")
-    ! grep -q '^gateway::' <<<"$selected" || tests/e2e/gateway-image.sh
-    ! grep -q '^rollback::' <<<"$selected" || scripts/step.sh build-released-image tests/e2e/released-image.sh 072e8a8
-fi
-[[ $mode != alerts ]] || tools+=(alertmanager prometheus-kubernetes)
+    [[ $mode == all ]] || return 0
+    # The scenarios run as root and must not compile anything, so their images are loaded here.
+    selected=$(TEST_LIST=1 tests/cargo-test.sh --test e2e -- --include-ignored "${filters[@]}")
+    [[ $selected != *' gateway::'* ]] || tests/e2e/gateway-image.sh
+    [[ $selected != *' rollback::'* ]] || scripts/step.sh build-released-image tests/e2e/released-image.sh 072e8a8
+}
+[[ -n ${TEST_LIST:-} ]] || start_cluster
 
 if [[ $mode == restore ]]; then
-    [[ $cluster == embedded && $ran_before == no ]] ||
-        { echo "test.sh: this test destroys its cluster; use the embedded one, and run make cluster-down first" >&2; exit 1; }
-    echo "age age" | scripts/packages.sh /dev/stdin
     tests/with.sh s3 -- tests/cargo-test.sh --test e2e -- --ignored --nocapture backup::
     exit
 fi
 if [[ $mode == repeat ]]; then
-    scripts/step.sh build-repeat cargo build --release --locked --workspace --bin bizra-e2e-repeat
+    scripts/step.sh build-repeat scripts/programs.sh bizra-e2e-repeat
     tests/with.sh -- scripts/as-root.sh "$bin/bizra-e2e-repeat" "$@"
     exit
 fi
-if [[ -n ${BIZRA_LOGS:-} ]]; then
-    scripts/step.sh build-logs cargo build --release --locked --workspace --bin bizra-e2e-logs
+if [[ -n ${BIZRA_LOGS:-} && -z ${TEST_LIST:-} ]]; then
+    scripts/step.sh build-logs scripts/programs.sh bizra-e2e-logs
     tests/with.sh opensearch -- true
     tests/with.sh opensearch -- scripts/as-root.sh "$bin/bizra-e2e-logs" "$BIZRA_CLUSTER_DIR" &
     logs=$!
@@ -101,9 +105,9 @@ elif [[ $mode != pages ]]; then
     run_scenarios 1 --nocapture --include-ignored "${filters[@]}"
 fi
 # These uninstall the operator and remove the cluster, so they come last, and only on a cluster that was started for this run.
-if [[ $mode != alerts && $cluster == embedded && -z ${BIZRA_CLUSTER_FAMILY:-} && $ran_before == no && $# -eq 0 ]]; then
-    # The alert, backup and region tests are ignored. They are named here so that the summary lists them as skipped.
-    pages=(install_page:: readme:: alerts:: backup:: dashboards:: regions::)
+if [[ $mode != alerts && $mode != installation && $cluster == embedded && -z ${BIZRA_CLUSTER_FAMILY:-} && $ran_before == no && $# -eq 0 ]]; then
+    # The other modules' tests are ignored. They are named here so that the summary lists them as skipped.
+    pages=(install_page:: readme:: alerts:: backup:: dashboards:: installation:: regions::)
     [[ $mode == ordinary ]] || pages=(install_page:: readme:: --include-ignored)
     tests/with.sh -- tests/cargo-test.sh --test e2e -- --test-threads 1 --nocapture "${pages[@]}" || status=$?
 fi

@@ -6,4 +6,4 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . scripts/on-exit.sh
 mkdir -p target/faults
 on_exit "scripts/as-root.sh chown -R $(id -u):$(id -g) target/faults"
-scripts/as-root.sh "${CARGO_TARGET_DIR:-$PWD/target}/release/bizra-faults" run --node "$@"
+scripts/as-root.sh "${CARGO_TARGET_DIR:-$PWD/target}/debug/bizra-faults" run --node "$@"

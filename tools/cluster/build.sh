@@ -1,13 +1,12 @@
 #!/usr/bin/env bash
-# build.sh: provides every binary of the test cluster and prints their directory. It prints nothing else once they are
-# cached.
+# build.sh [control-plane]: provides every binary of the test cluster and prints their directory. It prints nothing else
+# once they are cached. With `control-plane`, it provides only Kubernetes, etcd and Helm, whose download needs no Go.
 #
 # Kubernetes and containerd are downloaded if possible. Otherwise, or with BIZRA_CLUSTER_SOURCE=1, they are compiled
 # from the Go modules in go.mod, which takes more than ten minutes on two cores and gives newer versions.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cd "$here"
-. ../../scripts/go-settings.sh
 . ../../scripts/cached.sh
 . ../../scripts/download.sh
 
@@ -51,6 +50,7 @@ provide() {
     fi
     echo "compiling $1 from source" >&2
     mkdir "$2"
+    . ../../scripts/go-settings.sh
     "compile_$1" "$2"
 }
 kubernetes() { provide kubernetes "$1"; }
@@ -64,7 +64,7 @@ tools() {
 
 # sources DIRECTORY...: prints what a cache entry depends on.
 sources() {
-    go env GOVERSION GOARCH
+    uname -m
     cat go.mod go.sum
     [[ $# -eq 0 ]] || find "$@" -type f ! -name '*_test.go' -print0 | LC_ALL=C sort -z | xargs -0 sha256sum
 }
@@ -72,6 +72,8 @@ sources() {
 # The parts are cached separately, so that a change of our own code rebuilds only the last one.
 parts=()
 parts+=("$({ echo "${BIZRA_CLUSTER_SOURCE:-}"; conda_pins kubernetes; sources cmd/{kubeplane,coredns}; } | cached kubernetes kubernetes)")
+[[ ${1:-} != control-plane ]] || { echo "${parts[0]}"; exit; }
+. ../../scripts/go-settings.sh
 # The Kubernetes version in go.mod is too new for the containerd of some distributions.
 [[ ! -e ${parts[0]}/kubeplane ]] || BIZRA_CLUSTER_SOURCE=1
 parts+=("$({ echo "${BIZRA_CLUSTER_SOURCE:-}"; sources; } | cached containerd containerd)")

@@ -16,7 +16,7 @@ fail() { echo "image.sh: $*" >&2; exit 1; }
 [[ $# -eq 3 ]] || fail "usage: image.sh <directory with bizra-image> <image name> <archive.tar>"
 binaries=$1 name=$2 archive=$3
 program=$binaries/bizra-image
-[[ -f $program ]] || fail "no bizra-image in $binaries; build it with cargo build --release"
+[[ -f $program ]] || fail "no bizra-image in $binaries; build it with make image"
 [[ $name == */*:* ]] || fail "$name has no registry part or no tag; use one like localhost/bizra:dev"
 command -v buildah >/dev/null || fail "no buildah; run scripts/packages.sh tools/cluster/packages.txt"
 [[ $(id -u) -eq 0 ]] || fail "needs root; run this with sudo"

@@ -7,10 +7,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bizra_test_support::{
-    Metrics,
-    cluster::{Additions, Cluster, OPERATOR_TOKEN},
-};
+use bizra_test_kubernetes::cluster::{Additions, Cluster, OPERATOR_TOKEN};
+use bizra_test_support::Metrics;
 use k8s_openapi::{
     api::rbac::v1::{ClusterRoleBinding, RoleRef, Subject as Bound},
     apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,

@@ -4,6 +4,7 @@
 pub mod logging;
 mod registry;
 mod renamed;
+pub mod version;
 
 pub use logging::LogFormat;
 pub use registry::Registry;

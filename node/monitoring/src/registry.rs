@@ -3,7 +3,6 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use prometheus::core::Collector;
-use prometheus::process_collector::ProcessCollector;
 use prometheus::proto::{MetricFamily, MetricType};
 
 /// A metrics registry. Clones share the same metrics.
@@ -20,10 +19,11 @@ impl Registry {
         Self::default()
     }
 
-    /// Creates a registry with the process metrics: CPU seconds, memory and open files.
+    /// Creates a registry with the process metrics: CPU seconds, memory and open files. Only Linux has them.
     pub fn of_process() -> Result<Self, prometheus::Error> {
         let registry = Self::new();
-        registry.register(Box::new(ProcessCollector::for_self()))?;
+        #[cfg(target_os = "linux")]
+        registry.register(Box::new(prometheus::process_collector::ProcessCollector::for_self()))?;
         Ok(registry)
     }
 

@@ -31,7 +31,8 @@ Examples:
 
 /// Write the finalized blocks of a BIZRA chain to a database, and keep it up to date.
 #[derive(Parser, Clone, Debug)]
-#[command(version, after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES)]
+#[command(version = bizra_monitoring::version::with_commit())]
 pub struct CommandLine {
     #[command(subcommand)]
     command: Command,

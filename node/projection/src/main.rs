@@ -11,5 +11,6 @@ use clap::Parser as _;
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
+    bizra_monitoring::record_commit!();
     CommandLine::parse().run()
 }

@@ -255,23 +255,24 @@ pub(super) struct ValidatorSetBody {
     members: Vec<MemberBody>,
 }
 
+/// A member of a validator set.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct MemberBody {
+pub struct MemberBody {
     /// Address of the owner.
-    pub(crate) owner: String,
+    pub owner: String,
     /// Name of the validator's node.
-    pub(crate) node_name: String,
+    pub node_name: String,
     /// Public consensus key.
-    pub(crate) consensus_key: String,
+    pub consensus_key: String,
     /// Voting power.
-    pub(crate) power: String,
+    pub power: String,
     /// Reputation as a leader, in units of 1/1024.
-    pub(crate) reputation: u32,
+    pub reputation: u32,
     /// Leader turns that added a block to the chain, in the epoch before the set's cut-off.
-    pub(crate) turns_led: u64,
+    pub turns_led: u64,
     /// Leader turns that were missed, in the epoch before the set's cut-off.
-    pub(crate) turns_missed: u64,
+    pub turns_missed: u64,
 }
 
 impl From<v1::ValidatorSetMember> for MemberBody {

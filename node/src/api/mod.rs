@@ -35,8 +35,8 @@ mod tests;
 mod trace;
 mod turns;
 
-pub(crate) use http::MemberBody;
-pub(crate) use policy::{PolicyBody, PowerLimitBody};
+pub use http::MemberBody;
+pub use policy::{PolicyBody, PowerLimitBody};
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -7,11 +7,11 @@ use utoipa::ToSchema;
 /// Who may become a validator, and what a transaction must pay.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct PolicyBody {
+pub struct PolicyBody {
     /// `Approval` or `Stake`.
-    pub(crate) admission: String,
+    pub admission: String,
     /// The lowest fee with which a transaction is included, in base units.
-    pub(crate) minimum_fee: String,
+    pub minimum_fee: String,
 }
 
 impl From<v1::Policy> for PolicyBody {
@@ -23,11 +23,11 @@ impl From<v1::Policy> for PolicyBody {
 /// The most voting power that an owner's validator can have under admission by approval.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct PowerLimitBody {
+pub struct PowerLimitBody {
     /// Address of the owner.
-    pub(crate) owner: String,
+    pub owner: String,
     /// The limit.
-    pub(crate) power_max: String,
+    pub power_max: String,
 }
 
 impl From<v1::PowerLimit> for PowerLimitBody {

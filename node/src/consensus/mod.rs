@@ -16,4 +16,4 @@ pub use keys::NodeKeys;
 pub use metrics::ConsensusMetrics;
 pub use record_file::{RecordFile, RecordFileError};
 pub use runtime::{Consensus, ConsensusError, ConsensusSetup, Ended, ReturnedPayloads, binding};
-pub(crate) use runtime::{is_record_refused, open_record};
+pub use runtime::{is_record_refused, open_record};

@@ -223,10 +223,7 @@ pub fn binding(genesis_hash: Digest, volume_id: &str, public_key: [u8; 32]) -> B
 }
 
 /// Opens a validator's signing record, creating it on the first start with its key.
-pub(crate) fn open_record(
-    signer: &SignerFolder,
-    binding: &Binding,
-) -> Result<(RecordFile, SigningRecord), ConsensusError> {
+pub fn open_record(signer: &SignerFolder, binding: &Binding) -> Result<(RecordFile, SigningRecord), ConsensusError> {
     let path = signer.record_path();
     if signer.may_make_record() {
         RecordFile::create(&path, binding)?;
@@ -236,7 +233,7 @@ pub(crate) fn open_record(
 }
 
 /// True if this key's signing record is permanently unusable, so that its past votes are unknown.
-pub(crate) fn is_record_refused(signer: &SignerFolder, binding: &Binding) -> Result<bool, ConsensusError> {
+pub fn is_record_refused(signer: &SignerFolder, binding: &Binding) -> Result<bool, ConsensusError> {
     if signer.may_make_record() {
         return Ok(false);
     }

@@ -98,9 +98,8 @@ impl StatusGauges {
             signed), Fenced (by configuration), Refused (the key is in use elsewhere) or NotAValidator.";
         let signing = IntGaugeVec::new(Opts::new("bizra_signing_state", help), &["state"])?;
         registry.register(Box::new(signing.clone()))?;
-        let build = IntGaugeVec::new(Opts::new("bizra_build_info", "1 for the version of the binary."), &["version"])?;
+        let build = bizra_monitoring::version::metric("bizra_build_info")?;
         registry.register(Box::new(build.clone()))?;
-        build.with_label_values(&[env!("CARGO_PKG_VERSION")]).set(1);
         Ok(Self { gauges, signing })
     }
 

@@ -12,5 +12,6 @@ const _: () = assert!(!bizra_operator::planted::PLANTABLE, "the `planted` featur
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
+    bizra_monitoring::record_commit!();
     CommandLine::parse().run()
 }

@@ -62,7 +62,8 @@ Examples:
 
 /// Inspect and operate BIZRA networks without risking quorum.
 #[derive(Parser)]
-#[command(name = "kubectl-bizra", bin_name = "kubectl bizra", version, after_help = EXAMPLES)]
+#[command(name = "kubectl-bizra", bin_name = "kubectl bizra", after_help = EXAMPLES)]
+#[command(version = bizra_monitoring::version::with_commit())]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -292,6 +293,7 @@ const COMPLETER: &str = "kubectl_complete-bizra";
 
 #[tokio::main]
 async fn main() -> ExitCode {
+    bizra_monitoring::record_commit!();
     let mut arguments = std::env::args();
     if arguments.next().is_some_and(|program| Path::new(&program).file_name().is_some_and(|name| name == COMPLETER)) {
         print(&complete(&Cli::command(), &arguments.collect::<Vec<_>>(), names).await);

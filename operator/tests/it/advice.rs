@@ -6,7 +6,7 @@ use bizra_operator::{
     resources::{genesis, labels, names},
 };
 use bizra_proto::ceremony::GenesisFile;
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     cluster::OPERATOR_NAMESPACE,
     kubelet::{Fault, Kubelet},
     scenario::{Scenario, eventually},

@@ -4,13 +4,12 @@
 use std::path::{Path, PathBuf};
 
 use bizra_operator::api::{Network, condition};
-use bizra_test_support::{
-    Process,
+use bizra_test_kubernetes::{
     cluster::{Cluster, OPERATOR_NAMESPACE, define, start_addon},
-    free_port,
     kubelet::Kubelet,
     scenario::{Scenario, eventually},
 };
+use bizra_test_support::{Process, free_port};
 use k8s_openapi::{
     api::{
         apps::v1::Deployment,
@@ -71,12 +70,12 @@ async fn install(own: &Cluster, folder: &Path) -> Vec<Process> {
         ..Namespace::default()
     };
     Api::<Namespace>::all(client.clone()).create(&PostParams::default(), &namespace).await.unwrap();
-    let kustomization = std::fs::read_to_string("../config/argocd/kustomization.yaml").unwrap();
+    let kustomization = std::fs::read_to_string("../../config/argocd/kustomization.yaml").unwrap();
     let kustomization: Value = serde_yaml_ng::from_str(&kustomization).unwrap();
     let mut settings = serde_json::Map::from_iter([("timeout.reconciliation".to_owned(), json!("10s"))]);
     for file in kustomization["configMapGenerator"][0]["files"].as_array().unwrap() {
         let (key, path) = file.as_str().unwrap().split_once('=').unwrap();
-        let text = std::fs::read_to_string(Path::new("../config/argocd").join(path)).unwrap();
+        let text = std::fs::read_to_string(Path::new("../../config/argocd").join(path)).unwrap();
         settings.insert(key.to_owned(), json!(text));
     }
     let maps: Api<ConfigMap> = Api::namespaced(client.clone(), HOME);

@@ -24,7 +24,7 @@ fn to_lua(lua: &Lua, value: &Value) -> LuaValue {
 }
 
 fn health(kind: &str, object: &Value) -> (String, String) {
-    let path = format!("../config/argocd/{kind}/health.lua");
+    let path = format!("../../config/argocd/{kind}/health.lua");
     let lua = Lua::new();
     lua.globals().set("obj", to_lua(&lua, object)).unwrap();
     let table: Table = lua.load(std::fs::read_to_string(path).unwrap()).eval().unwrap();
@@ -126,7 +126,7 @@ fn every_action_sets_a_spec_value_that_its_kind_supports() {
         ("nodepool", network.clone(), reads::<NodePool>),
         ("bizranode", network, reads::<BizraNode>),
     ] {
-        let text = std::fs::read_to_string(format!("../config/argocd/{kind}/actions.yaml")).unwrap();
+        let text = std::fs::read_to_string(format!("../../config/argocd/{kind}/actions.yaml")).unwrap();
         let actions: Value = serde_yaml_ng::from_str(&text).unwrap();
         let fresh = reads(&json!({"metadata": {"name": "demo"}, "spec": spec}));
         for pair in actions["definitions"].as_array().unwrap().chunks(2) {

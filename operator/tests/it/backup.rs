@@ -5,7 +5,7 @@ use bizra_operator::{
     plugin::restore::import,
     resources::labels,
 };
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     cluster::OPERATOR_NAMESPACE,
     kubelet::Kubelet,
     scenario::{Scenario, eventually},

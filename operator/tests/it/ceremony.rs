@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use bizra_operator::api::{Admission, BizraNode, Network, condition};
 use bizra_proto::ceremony::{Genesis, genesis_hash};
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     cluster::{OPERATOR_NAMESPACE, cluster},
     kubelet::Kubelet,
     scenario::{Scenario, eventually},

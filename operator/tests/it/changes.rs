@@ -6,7 +6,7 @@ use bizra_operator::{
     api::{BizraNode, Network, condition},
     runtime::{Write, WriteOutcome, execute},
 };
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     cluster::cluster,
     kubelet::Kubelet,
     scenario::{Scenario, eventually},

@@ -6,7 +6,7 @@ use std::{
 };
 
 use bizra_operator::api::{BizraNode, condition};
-use bizra_test_support::{cluster::cluster, kubelet::Kubelet, scenario::Scenario};
+use bizra_test_kubernetes::{cluster::cluster, kubelet::Kubelet, scenario::Scenario};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{ResourceExt, api::ListParams};
 use serde_json::json;

@@ -9,7 +9,7 @@ use std::{
 };
 
 use bizra_operator::api::{BizraNode, Network, condition};
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     cluster::cluster,
     kubelet::Kubelet,
     scenario::{Scenario, eventually},

@@ -7,12 +7,11 @@ use std::{
 };
 
 use axum::{Router, body::Bytes, extract::State, http::header::CONTENT_TYPE, response::IntoResponse, routing};
-use bizra_test_support::{
-    Process,
+use bizra_test_kubernetes::{
     cluster::{Cluster, define, start_addon},
-    free_port,
     scenario::eventually,
 };
+use bizra_test_support::{Process, free_port};
 use k8s_openapi::{
     api::apps::v1::Deployment, apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,
 };

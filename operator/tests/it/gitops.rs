@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, process::Command};
 
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     cluster::{Additions, Cluster},
     scenario::eventually,
 };
@@ -38,7 +38,7 @@ impl Repository {
     pub(crate) fn new() -> Self {
         let repository = Self(tempfile::tempdir().unwrap());
         let copied =
-            Command::new("cp").args(["-r", "../charts/bizra-operator"]).arg(repository.path("operator")).status();
+            Command::new("cp").args(["-r", "../../charts/bizra-operator"]).arg(repository.path("operator")).status();
         assert!(copied.unwrap().success());
         std::fs::create_dir(repository.path("networks")).unwrap();
         repository.git(&["init", "--quiet", "--initial-branch=main"]);

@@ -6,11 +6,11 @@ use bizra_operator::{
     api::{BizraNode, Network, RepairAction, RepairCause, condition},
     domain::conditions::find,
 };
-use bizra_test_support::{
-    Progress,
+use bizra_test_kubernetes::{
     kubelet::{Fault, Kubelet},
     scenario::{Scenario, eventually},
 };
+use bizra_test_support::Progress;
 use k8s_openapi::{
     NamespaceResourceScope,
     api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service},

@@ -4,7 +4,7 @@ use bizra_operator::{
     api::{BizraNode, Network, NodePool, condition},
     domain::conditions::find,
 };
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     kubelet::{Fault, Kubelet},
     scenario::{Scenario, eventually},
 };

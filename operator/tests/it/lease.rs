@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bizra_operator::runtime::{Candidate, Elector, Leadership, LeaseError, LeaseSettings, is_held_for};
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     cluster::{OPERATOR_NAMESPACE, cluster},
     scenario::{Scenario, eventually},
 };

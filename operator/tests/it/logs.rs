@@ -6,7 +6,7 @@ use serde_json::Value;
 
 #[test]
 fn a_fatal_error_is_logged_as_json() {
-    let mut operator = Command::new(env!("CARGO_BIN_EXE_bizra-operator"));
+    let mut operator = Command::new(bizra_test_support::program("bizra-operator"));
     // No cluster is configured.
     operator.env_clear().env("KUBECONFIG", "/dev/null");
     let output = operator.arg("run").output().unwrap();

@@ -9,7 +9,7 @@ use bizra_operator::{
     resources::platform::Platform,
     runtime::unknown_fields,
 };
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     kubelet::Kubelet,
     scenario::{Scenario, eventually},
 };
@@ -140,7 +140,7 @@ async fn a_second_operator_leaves_the_networks_of_the_first_alone() {
     let _first = scenario.operator();
     scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
     let network = scenario.wait_for_condition("demo", condition::READY, "True", None).await;
-    assert_eq!(network.status.unwrap().operator.as_deref(), Some(bizra_test_support::cluster::OPERATOR_NAMESPACE));
+    assert_eq!(network.status.unwrap().operator.as_deref(), Some(bizra_test_kubernetes::cluster::OPERATOR_NAMESPACE));
     let state = || async {
         let pods = scenario.api::<Pod>().list(&ListParams::default()).await.unwrap().items;
         let pods: BTreeMap<String, Option<String>> = pods.iter().map(|pod| (pod.name_any(), pod.uid())).collect();

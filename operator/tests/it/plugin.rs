@@ -3,14 +3,14 @@
 use std::process::Command;
 
 use bizra_operator::api::Network;
-use bizra_test_support::{cluster::cluster, scenario::Scenario};
+use bizra_test_kubernetes::{cluster::cluster, scenario::Scenario};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::json;
 
 /// Runs the plugin with only this value of `KUBECONFIG`, and returns its exit code and output.
 fn plugin(kubeconfig: &str, arguments: &str) -> (Option<i32>, String) {
-    let mut plugin = Command::new(env!("CARGO_BIN_EXE_kubectl-bizra"));
+    let mut plugin = Command::new(bizra_test_support::program("kubectl-bizra"));
     let output = plugin.env_clear().env("KUBECONFIG", kubeconfig).args(arguments.split(' ')).output().unwrap();
     (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
 }

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use bizra_operator::api::{Network, condition};
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     cluster::cluster,
     kubelet::Kubelet,
     scenario::{Scenario, eventually},

@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering;
 
 use bizra_operator::api::{Network, condition};
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     cluster::cluster,
     scenario::{Scenario, eventually},
 };

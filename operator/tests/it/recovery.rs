@@ -8,7 +8,7 @@ use bizra_operator::{
     domain::conditions::find,
     resources::{claim, labels},
 };
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     kubelet::Kubelet,
     scenario::{Scenario, eventually},
 };

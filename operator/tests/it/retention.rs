@@ -4,7 +4,7 @@ use bizra_operator::{
     api::{BizraNode, Network, StorageSpec, condition},
     resources::{claim, labels},
 };
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     cluster::OPERATOR_NAMESPACE,
     kubelet::Kubelet,
     scenario::{Scenario, eventually},

@@ -7,7 +7,7 @@ use bizra_operator::{
     certificates::inspect,
     domain::conditions::find,
 };
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     cluster::OPERATOR_NAMESPACE,
     kubelet::Kubelet,
     scenario::{Scenario, eventually},

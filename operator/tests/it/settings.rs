@@ -6,7 +6,7 @@ use bizra_operator::{
     api::{Network, NodePool, condition},
     domain::conditions::find,
 };
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     kubelet::Kubelet,
     scenario::{Scenario, eventually},
 };

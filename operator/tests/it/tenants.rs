@@ -1,7 +1,7 @@
 //! Tests what separates tenants: the chart's admission policies, and the cache budget of a namespace.
 
 use bizra_operator::api::{BizraNode, Network, NodePool, condition};
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     cluster::{OPERATOR_NAMESPACE, cluster},
     kubelet::Kubelet,
     scenario::{Scenario, eventually},

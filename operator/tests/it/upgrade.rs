@@ -9,13 +9,12 @@ use bizra_operator::{
     api::{BizraNode, Network, NodePool, condition, definitions},
     operator::LEASE,
 };
-use bizra_test_support::{
-    Metrics, Process,
+use bizra_test_kubernetes::{
     cluster::{Additions, Cluster, OPERATOR_NAMESPACE, OPERATOR_TOKEN, cluster, define, start_addon},
-    free_port,
     kubelet::Kubelet,
     scenario::{Scenario, eventually},
 };
+use bizra_test_support::{Metrics, Process, free_port};
 use k8s_openapi::{
     api::{
         coordination::v1::Lease,
@@ -145,7 +144,7 @@ async fn the_released_operator_and_the_current_one_never_lead_at_the_same_time()
     let scenario = Scenario::new("upgrade-lease").await;
     let leases = Api::<Lease>::namespaced(scenario.admin.clone(), OPERATOR_NAMESPACE);
     let (released, current) =
-        (released_directory().join("bizra-operator"), Path::new(env!("CARGO_BIN_EXE_bizra-operator")));
+        (released_directory().join("bizra-operator"), &bizra_test_support::program("bizra-operator"));
     let start = |program: &Path, identity: &str, namespace: &str| {
         let (port, flags) = (free_port(), ["--identity", identity, "--namespaces", namespace]);
         (start_operator(program, &cluster().folder().join("kubeconfig"), port, &flags), port)

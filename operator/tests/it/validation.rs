@@ -6,7 +6,7 @@ use bizra_operator::{
     api::{BizraNode, Network, NodePool, Validator, condition},
     domain::conditions::find,
 };
-use bizra_test_support::{cluster::define, kubelet::Kubelet, scenario::Scenario};
+use bizra_test_kubernetes::{cluster::define, kubelet::Kubelet, scenario::Scenario};
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use kube::{
     Api,
@@ -215,9 +215,10 @@ fn objects(folder: &std::path::Path) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "downloads the CRDs with Go; make test-system runs it"]
 async fn manifests_for_other_gateways_are_accepted_by_their_crds() {
     let scenario = Scenario::new("gateways").await;
-    let manifests = objects("../config/gateways".as_ref());
+    let manifests = objects("../../config/gateways".as_ref());
     assert!(manifests.len() >= 14, "{}", manifests.len());
     let programs = std::env::var_os("BIZRA_EDGE_BIN").expect("BIZRA_EDGE_BIN names what tests/edge/build.sh prints");
     let definitions = objects(&std::path::Path::new(&programs).join("definitions"));
@@ -241,7 +242,7 @@ async fn manifests_for_other_gateways_are_accepted_by_their_crds() {
 /// Istio applies a policy only to pods of its own namespace, and an `ALLOW` policy denies all that it does not match.
 #[test]
 fn the_istio_policies_are_beside_the_ingress_pods_and_deny_requests_without_a_token() {
-    let mut policies = objects("../config/gateways".as_ref());
+    let mut policies = objects("../../config/gateways".as_ref());
     policies.retain(|manifest| manifest["apiVersion"] == "security.istio.io/v1");
     assert_eq!(policies.iter().map(|policy| &policy["metadata"]["namespace"]).collect::<Vec<_>>(), ["istio-system"; 2]);
     let authorization = &policies[1]["spec"];
@@ -257,7 +258,7 @@ fn the_istio_policies_are_beside_the_ingress_pods_and_deny_requests_without_a_to
 async fn the_samples_are_accepted_under_strict_validation() {
     let scenario = Scenario::new("samples").await;
     let (mut applied, mut networks) = (0, BTreeSet::new());
-    for object in objects("../config/samples".as_ref()) {
+    for object in objects("../../config/samples".as_ref()) {
         // Users often apply the whole directory, so Network names must be unique.
         let is_new = object["kind"] != "Network" || networks.insert(object["metadata"]["name"].to_string());
         assert!(is_new, "two samples define Network {}", object["metadata"]["name"]);

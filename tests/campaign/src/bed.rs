@@ -16,7 +16,7 @@ use bizra_operator::{
     probe::PollSettings,
     resources::{node::parse_image, platform::Platform},
 };
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     cluster::{OPERATOR_NAMESPACE, cluster},
     kubelet::{AbortOnDrop, Kubelet},
 };
@@ -322,6 +322,7 @@ fn start(run: &Arc<Run>, stale_view: Option<StaleView>) -> (Arc<Proxy>, AbortOnD
         // Use a separate namespace, so that the operators of other plans do not garbage-collect its contents.
         operator_namespace: run.namespace.clone(),
         default_image: parse_image("localhost/bizra:dev"),
+        default_pull_secrets: Vec::new(),
         // No behavior may depend on the periodic reconcile.
         status_interval: Duration::from_mins(30),
         namespaces: vec![run.namespace.clone()],

@@ -1,7 +1,7 @@
 //! The workloads: changes that users make to networks, nodes and pools. Each reaches a stable state and then applies
 //! one change.
 
-use bizra_test_support::kubelet::Kubelet;
+use bizra_test_kubernetes::kubelet::Kubelet;
 use kube::{
     Client,
     api::{DeleteParams, Patch, PatchParams, PostParams},

@@ -3,7 +3,6 @@
 
 use std::path::PathBuf;
 
-use kube::Config;
 use tokio::process::Command;
 
 use crate::scenario::ScenarioError;
@@ -82,7 +81,7 @@ impl Hosts {
     /// Blocks traffic to the API server from the host's own processes, in particular the kubelet. Pods are not
     /// affected.
     pub async fn block_api_server(&self, host: &str) -> Result<Fault, ScenarioError> {
-        let config = Config::infer().await.map_err(|error| ScenarioError::Unexpected(error.to_string()))?;
+        let config = crate::kubeconfig::config().await?;
         let unexpected = || ScenarioError::Unexpected(format!("no address and port in {}", config.cluster_url));
         let address = config.cluster_url.host().ok_or_else(unexpected)?.to_owned();
         let port = config.cluster_url.port_u16().ok_or_else(unexpected)?.to_string();

@@ -55,7 +55,7 @@ impl Scenario {
     /// Creates a namespace with the restricted Pod Security level, after deleting any that an interrupted test left
     /// under the same name.
     pub async fn start(name: &str) -> Result<Self, ScenarioError> {
-        Self::start_with(Client::try_default().await?, name).await
+        Self::start_with(crate::kubeconfig::client().await?, name).await
     }
 
     /// Like [`Self::start`], in the cluster of this client.
@@ -245,10 +245,9 @@ impl Scenario {
     }
 }
 
-/// Resolves a path relative to the repository root. Tests find the root through Cargo; binaries are run from it.
+/// Resolves a path relative to the repository root.
 pub fn from_root(path: &str) -> PathBuf {
-    let package = std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from);
-    package.map_or_else(|| PathBuf::from(path), |package| package.join("../..").join(path))
+    bizra_test_support::repository().join(path)
 }
 
 /// The first object of a sample of `config/samples/`, as JSON.

@@ -36,15 +36,16 @@ pub struct Shell {
 
 impl Shell {
     /// Starts a shell that writes its output to a file in this directory. It does not inherit the test harness's
-    /// variables.
+    /// variables, except for the test cluster's kubeconfig.
     pub fn open(directory: &Path, name: &str) -> Self {
         let log = directory.join(name);
         let output = File::create(&log).unwrap();
         let mut command = Command::new("env");
+        // Without this, a page's commands would use the user's current context.
+        command.env("KUBECONFIG", crate::kubeconfig::path());
         // A new user's shell does not have the harness's variables, and some libraries are recompiled when Cargo's
         // variables change.
-        let of_tests =
-            ["KUBECONFIG", "CLUSTER", "BIZRA_NODE", "SHELL_KUBECONFIG", "MAKEFLAGS", "MAKELEVEL", "LD_LIBRARY_PATH"];
+        let of_tests = ["CLUSTER", "BIZRA_NODE", "SHELL_KUBECONFIG", "MAKEFLAGS", "MAKELEVEL", "LD_LIBRARY_PATH"];
         let of_cargo = std::env::vars().map(|(name, _)| name);
         let of_cargo =
             of_cargo.filter(|name| name.starts_with("CARGO") && name != "CARGO_TARGET_DIR" && name != "CARGO_HOME");

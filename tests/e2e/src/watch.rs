@@ -43,7 +43,7 @@ pub async fn start_prometheus(
     let mut configuration: Value = serde_yaml_ng::from_str(yaml).unwrap();
     for job in configuration["scrape_configs"].as_array_mut().unwrap() {
         // Outside a pod, Prometheus needs a kubeconfig to find the API server.
-        job["kubernetes_sd_configs"][0]["kubeconfig_file"] = json!(std::env::var("KUBECONFIG").unwrap());
+        job["kubernetes_sd_configs"][0]["kubeconfig_file"] = json!(crate::kubeconfig::path());
     }
     Ok(Prometheus::start_with_scrape_configs(&configuration["scrape_configs"], interval, rules, alertmanager))
 }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use bizra_node::cli::load::genesis_accounts;
+use bizra_node_cli::load::genesis_accounts;
 use bizra_proto::ceremony::GenesisAccount;
 use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use bizra_operator::{api::BizraNode, resources::labels};
-use bizra_test_support::scenario::Scenario;
+use bizra_test_kubernetes::scenario::Scenario;
 use k8s_openapi::api::core::v1::Service;
 use kube::{
     Api, ResourceExt as _,

@@ -7,11 +7,11 @@ use std::{
 };
 
 use bizra_operator::api::{BizraNode, GROUP, Network, NodePool, VERSION, Validator};
-use bizra_test_support::{
+use bizra_test_kubernetes::{
     kubelet::{AbortOnDrop, Kubelet},
-    random::Random,
     scenario::Scenario,
 };
+use bizra_test_support::random::Random;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{
     Api,

@@ -134,7 +134,6 @@ impl Machine {
         machine.install("node", "echo v22.0.0")?;
         machine.install("npm", "")?;
         machine.install("openssl", "")?;
-        machine.install("protoc", "echo libprotoc 33.1")?;
         machine.install("go", "case $2 in GOVERSION) echo go1.26.8 ;; GOTOOLCHAIN) echo auto ;; esac")?;
         Ok(machine)
     }

@@ -14,12 +14,6 @@ const GRACE: Duration = Duration::from_secs(20);
 /// The number of log lines that a failed test prints for each process.
 const LINES: usize = 20;
 
-/// Returns the path in an environment variable. Panics if the variable is not set.
-pub fn named(variable: &str) -> PathBuf {
-    let value = std::env::var_os(variable).filter(|value| !value.is_empty());
-    value.unwrap_or_else(|| panic!("{variable} is not set; run this through make, which sets it")).into()
-}
-
 /// Sends SIGSTOP and waits until every thread has stopped. The signal takes effect only when the thread that receives it
 /// is scheduled, so on a busy machine the other threads can still answer a request.
 pub fn suspend(process: u32) -> std::io::Result<()> {

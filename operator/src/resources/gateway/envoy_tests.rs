@@ -1,6 +1,4 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)]
-use std::process::Command;
-
 use super::*;
 
 fn network(spec: &Value) -> Network {
@@ -17,54 +15,17 @@ fn configured(spec: &Value) -> Value {
     configuration(&network, "demo", Platform::default(), network.spec.gateway.as_ref().unwrap())
 }
 
-/// Every distinct gateway configuration.
-fn kinds() -> [(&'static str, Value); 5] {
-    let issuer = |uri: &str| json!({"issuer": "https://id.example", "audiences": ["bizra"], "jwksUri": uri});
-    [
-        ("open", json!({"gateway": {}})),
-        ("named", json!({"gateway": {"authentication": issuer("https://id.example/keys"), "trustedProxies": 1}})),
-        (
-            "pages",
-            json!({"gateway": {"authentication": {
-                "issuer": "https://id.example", "audiences": ["bizra"], "jwksUri": "https://id.example/keys", "publicExplorer": true,
-            }}}),
-        ),
-        ("plain", json!({"gateway": {"authentication": issuer("http://id.example:4444/keys")}})),
-        (
-            "browsers",
-            json!({"gateway": {"tls": {"secret": {"name": "edge"}}}, "service": {"allowedOrigins": ["https://wallet.example", "*"]}}),
-        ),
-    ]
-}
-
-#[test]
-fn envoy_accepts_every_configuration() {
-    let programs = std::env::var_os("BIZRA_EDGE_BIN");
-    let programs =
-        programs.expect("BIZRA_EDGE_BIN must name the directory that tests/edge/build.sh prints; run `make test`");
-    let envoy = std::path::Path::new(&programs).join("envoy");
-    let directory = tempfile::tempdir().unwrap();
-    for (kind, spec) in kinds() {
-        let file = directory.path().join(format!("{kind}.json"));
-        // Envoy opens the certificate file while it loads the configuration.
-        let text = configured(&spec).to_string().replace(CONFIG_DIR, &directory.path().display().to_string());
-        std::fs::write(&file, text).unwrap();
-        std::fs::write(directory.path().join(TLS_FILE), certificate().to_string()).unwrap();
-        let run = Command::new(&envoy).args(["--mode", "validate", "--log-level", "warning", "-c"]).arg(&file).output();
-        let run = run.unwrap();
-        let output = format!("{}{}", String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
-        assert!(run.status.success(), "{kind}: {output}");
-        assert!(!output.contains("eprecated"), "{kind}: {output}");
-    }
-}
-
 #[test]
 fn routes_require_a_scope_only_with_authentication() {
     let routes = |spec: &Value| {
         let manager = &configured(spec)["static_resources"]["listeners"][0]["filter_chains"][0]["filters"][0];
         manager["typed_config"]["route_config"]["virtual_hosts"][0]["routes"].as_array().unwrap().clone()
     };
-    let [(_, open), (_, named), (_, pages), ..] = kinds();
+    let open = json!({"gateway": {}});
+    let issuer = json!({"issuer": "https://id.example", "audiences": ["bizra"], "jwksUri": "https://id.example/keys"});
+    let named = json!({"gateway": {"authentication": issuer, "trustedProxies": 1}});
+    let mut pages = json!({"gateway": {"authentication": issuer}});
+    pages["gateway"]["authentication"]["publicExplorer"] = json!(true);
     let scope = |route: &Value| {
         let rules = &route["typed_per_filter_config"]["envoy.filters.http.rbac"]["rbac"]["rules"];
         rules["policies"].as_object().map(|policies| policies.keys().next().unwrap().clone())

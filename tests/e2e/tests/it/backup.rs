@@ -34,7 +34,7 @@ impl Terminal {
     fn open() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let mut shell = Shell::open(directory.path(), "shell");
-        let programs = bizra_test_support::named("BIZRA_NODE_BINARY").with_file_name("");
+        let programs = bizra_test_support::program("");
         shell.run(&format!("export PATH={}:$PATH ROOT=$PWD; cd {}", programs.display(), directory.path().display()));
         shell.run("install -m 600 $ROOT/config/samples/demo-account.key account.key; ln -s $ROOT/charts charts");
         Self { shell, directory }
@@ -43,7 +43,7 @@ impl Terminal {
     /// Prepares a namespace in the current cluster, and selects both.
     async fn enter_cluster(&mut self) -> Result<Scenario, ScenarioError> {
         let scenario = Scenario::start("backup").await?;
-        self.shell.run(&format!("cp {} kubeconfig", std::env::var("KUBECONFIG").unwrap()));
+        self.shell.run(&format!("cp {} kubeconfig", bizra_e2e::kubeconfig::path()));
         self.shell
             .run("export KUBECONFIG=$PWD/kubeconfig; kubectl config set-context --current --namespace e2e-backup");
         Ok(scenario)

@@ -30,7 +30,7 @@ fn every_command_of_the_installation_page_works_as_written() {
     let directory = tempfile::tempdir().unwrap();
     let mut shell = Shell::open(directory.path(), "shell");
     let programs = std::env::var("PATH").unwrap();
-    shell.run(&format!("export KUBECONFIG={} PATH={programs}", std::env::var("KUBECONFIG").unwrap()));
+    shell.run(&format!("export KUBECONFIG={} PATH={programs}", bizra_e2e::kubeconfig::path()));
     // Uninstall what the previous tests have installed.
     for command in uninstalling {
         shell.run(command);

@@ -58,10 +58,8 @@ pub(crate) fn restart_chain(scenario: &Scenario, page: &str) {
     let [stop, keys, start] = blocks.as_slice() else { panic!("unexpected command blocks in the page: {blocks:#?}") };
     let directory = tempfile::tempdir().unwrap();
     let mut shell = Shell::open(directory.path(), "shell");
-    // The binaries are in the parent of the test executable's directory.
-    let programs = std::env::current_exe().unwrap();
-    let programs = programs.parent().unwrap().parent().unwrap();
-    let (path, kubeconfig) = (std::env::var("PATH").unwrap(), std::env::var("KUBECONFIG").unwrap());
+    let programs = bizra_test_support::program("");
+    let (path, kubeconfig) = (std::env::var("PATH").unwrap(), bizra_e2e::kubeconfig::path());
     let work = directory.path().join("work");
     fs::create_dir(&work).unwrap();
     shell.run(&format!("export PATH={}:{path}; cp {kubeconfig} {}/kubeconfig", programs.display(), work.display()));

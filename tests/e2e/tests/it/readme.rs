@@ -15,7 +15,7 @@ fn blocks() -> Vec<Vec<String>> {
         readme = readme.replace("~/.cache/bizra", &cache);
     }
     if let Ok(target) = std::env::var("CARGO_TARGET_DIR") {
-        readme = readme.replace("target/release/", &format!("{target}/release/"));
+        readme = readme.replace("target/debug/", &format!("{target}/debug/"));
     }
     commands(&readme)
 }

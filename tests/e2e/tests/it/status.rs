@@ -24,7 +24,7 @@ struct User<'a> {
 impl User<'_> {
     /// Runs the plugin and returns its exit code and combined output.
     async fn invoke(&self, command: &str) -> (Option<i32>, String) {
-        let plugin = bizra_test_support::named("BIZRA_NODE_BINARY").with_file_name("kubectl-bizra");
+        let plugin = bizra_test_support::program("kubectl-bizra");
         let mut plugin = tokio::process::Command::new(plugin);
         plugin.env("KUBECONFIG", &self.kubeconfig).args(["--namespace", &self.scenario.namespace]);
         let output = plugin.args(command.split(' ')).output().await.unwrap();
@@ -70,7 +70,7 @@ async fn status_reports_each_state() -> Outcome {
     let scenario = Scenario::start("status").await?;
     scenario.apply(&small_network("status-1")?).await?;
     scenario.wait_ready(NETWORK, 120).await?;
-    let admin = User { scenario: &scenario, kubeconfig: bizra_test_support::named("KUBECONFIG") };
+    let admin = User { scenario: &scenario, kubeconfig: bizra_e2e::kubeconfig::path().into() };
     admin.wait_healthy().await?;
     admin.expect_status("healthy", 0, &["power in sync 4 of 4"]).await;
 

@@ -573,7 +573,7 @@ async fn the_tutorial_runs_as_written() -> Outcome {
     let directory = tempfile::tempdir().unwrap();
     // The tutorial uses the current namespace of the reader's kubeconfig.
     let kubeconfig = directory.path().join("kubeconfig");
-    std::fs::copy(std::env::var("KUBECONFIG").unwrap(), &kubeconfig).unwrap();
+    std::fs::copy(bizra_e2e::kubeconfig::path(), &kubeconfig).unwrap();
     let node = std::path::PathBuf::from(std::env::var("BIZRA_NODE_BINARY").unwrap());
     let path = format!("{}:{}", node.parent().unwrap().display(), std::env::var("PATH").unwrap());
     let tutorial = std::fs::read_to_string(from_root("docs/add-a-validator.md")).unwrap();

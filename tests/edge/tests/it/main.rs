@@ -1,6 +1,7 @@
 //! The gateway in front of real nodes.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod configuration;
 mod fairness;
 mod gateway;
 mod hydra;

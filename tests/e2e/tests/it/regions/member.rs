@@ -52,7 +52,7 @@ impl Member {
         let directory = root.join(name);
         fs::create_dir_all(&directory).unwrap();
         let mut shell = Shell::open(&directory, "shell");
-        let programs = bizra_test_support::named("BIZRA_NODE_BINARY").with_file_name("");
+        let programs = bizra_test_support::program("");
         shell.run(&format!("export PATH={}:$PATH ROOT=$PWD MEMBER={name}", programs.display()));
         shell.run(&format!("cd {} && cp {} kubeconfig", directory.display(), region.kubeconfig().await?));
         shell.run("export KUBECONFIG=$PWD/kubeconfig; kubectl config set-context --current --namespace e2e-$MEMBER");

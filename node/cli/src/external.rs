@@ -1,0 +1,186 @@
+//! `tx prepare`, `tx show` and `tx attach`: transactions whose key is in an HSM, a KMS or an offline machine.
+//!
+//! A prepared file holds exactly the bytes to sign, so any Ed25519 signer can use it, and `tx show` displays nothing
+//! that the signature does not cover.
+
+use std::path::{Path, PathBuf};
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use bizra_proto::text;
+use bizra_transaction::{Address, UnsignedTransaction, WrongSignature};
+use clap::Args;
+use serde_json::{Value, json};
+
+use super::client::NodeArgs;
+use super::output::OutputArgs;
+use super::signing::SigningArgs;
+use super::submission::SubmissionArgs;
+use super::termination::CliError;
+use super::transaction::{print_signed, read_signed};
+use super::transfer::TransferArgs;
+use super::{description, files, owner_key};
+use bizra_node::hexadecimal;
+
+/// Arguments of `tx prepare`.
+#[derive(Args, Clone, Debug)]
+pub struct PrepareArgs {
+    /// Address of the sender.
+    #[arg(long, value_name = "ADDRESS")]
+    pub from: String,
+    /// Public key that will sign the prepared file. Repeat it for every signer. Needed if an account has spare keys.
+    #[arg(long, value_name = "PUBLIC_KEY")]
+    pub signer: Vec<Address>,
+    /// The transfer.
+    #[command(flatten)]
+    pub transfer: TransferArgs,
+    /// Output file for the bytes to sign. An existing file is not overwritten.
+    #[arg(long, value_name = "FILE")]
+    pub out: PathBuf,
+    /// Fee, in base units.
+    #[arg(long, default_value_t = 0)]
+    pub fee: u64,
+    /// Nonce of the sender. By default, it is read from the chain.
+    #[arg(long)]
+    pub nonce: Option<u64>,
+    /// Number of blocks until the transaction expires. A busy chain produces 40 per second. A payment of the coin
+    /// that only the original key signs allows at most 100,000.
+    #[arg(long, value_name = "COUNT", default_value_t = 90_000, value_parser = clap::value_parser!(u64).range(1..))]
+    pub expiry_blocks: u64,
+    /// The node to query.
+    #[command(flatten)]
+    pub node: NodeArgs,
+    /// Output options.
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+/// Arguments of `tx show`.
+#[derive(Args, Clone, Debug)]
+pub struct ShowArgs {
+    /// A prepared or signed transaction.
+    pub file: PathBuf,
+    /// Output options.
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+/// Arguments of `tx attach`.
+#[derive(Args, Clone, Debug)]
+pub struct AttachArgs {
+    /// The prepared transaction.
+    pub file: PathBuf,
+    /// File with the Ed25519 signature of that file: 64 bytes, or the same in hex or Base64. May be repeated.
+    #[arg(long, value_name = "FILE", required_unless_present = "key")]
+    pub signature: Vec<PathBuf>,
+    /// Sign with this key file. May be repeated, and combined with --signature.
+    #[arg(long, value_name = "FILE")]
+    pub key: Vec<PathBuf>,
+    /// Output options.
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+impl PrepareArgs {
+    pub(super) async fn run(self) -> Result<(), CliError> {
+        let Self { from, signer, transfer, out, fee, nonce, expiry_blocks, node, output } = self;
+        let (signing, prepare) = (SigningArgs { key: Vec::new(), from: Some(from) }, Some(out));
+        let submission =
+            SubmissionArgs { fee, signing, nonce, expiry_blocks, wait: None, prepare, signer, node, output };
+        transfer.submit(submission).await
+    }
+}
+
+fn read_prepared(path: &Path) -> Result<Option<UnsignedTransaction>, CliError> {
+    let damaged =
+        |error| CliError::Failed(format!("{} is damaged ({error}); copy it as a binary file", path.display()));
+    UnsignedTransaction::from_message(&files::read_bytes(path)?).map_err(damaged)
+}
+
+fn require_prepared(path: &Path) -> Result<UnsignedTransaction, CliError> {
+    read_prepared(path)?
+        .ok_or_else(|| CliError::Failed(format!("{} is not a file of `tx prepare` or `--prepare`", path.display())))
+}
+
+fn sign_with(unsigned: &UnsignedTransaction, path: &Path) -> Result<[u8; 64], CliError> {
+    let key = owner_key::read(path)?;
+    if !unsigned.signers().contains(&owner_key::address(&key)) {
+        let remedy = "use a key that `tx show` lists, or prepare it again with --signer";
+        return Err(CliError::Failed(format!("{} is not a signer of this transaction; {remedy}", path.display())));
+    }
+    Ok(key.sign(unsigned.message()).to_bytes())
+}
+
+/// Prints one co-signer's signature of a prepared file.
+pub(super) fn print_signature(file: &Path, keys: &[PathBuf], output: OutputArgs) -> Result<(), CliError> {
+    let [key] = keys else {
+        return Err(CliError::failed("a signature has one key; run the command once for each --key"));
+    };
+    let signature = hex::encode(sign_with(&require_prepared(file)?, key)?);
+    output.print(&json!({"signature": signature}), |_| signature)
+}
+
+impl ShowArgs {
+    pub(super) fn run(self) -> Result<(), CliError> {
+        if let Some(unsigned) = read_prepared(&self.file)? {
+            return description::print(&unsigned.decode().map_err(CliError::failed)?, Vec::new(), self.output);
+        }
+        let bytes = read_signed(&self.file)?;
+        let transaction = bizra_transaction::AnyTransaction::decode_any(&bytes).map_err(CliError::failed)?;
+        let id = ("id", json!(bizra_transaction::TransactionId::of(&bytes).to_string()));
+        description::print(&transaction, vec![id], self.output)
+    }
+}
+
+impl AttachArgs {
+    pub(super) fn run(self) -> Result<(), CliError> {
+        let unsigned = require_prepared(&self.file)?;
+        let read = self.signature.iter().map(|file| read_signature(file));
+        let signatures: Vec<_> =
+            read.chain(self.key.iter().map(|key| sign_with(&unsigned, key))).collect::<Result<_, _>>()?;
+        let signed = unsigned.attach_all(&signatures).map_err(|error @ WrongSignature(signer)| {
+            if signatures.len() >= unsigned.signers().len() {
+                return CliError::failed(error);
+            }
+            CliError::Failed(format!("the signature of {} is missing; add it with --signature", signer.to_bech32m()))
+        })?;
+        print_signed(&signed, self.output)
+    }
+}
+
+/// Reads a signature as `tx sign`, OpenSSL, `pkcs11-tool`, a cloud KMS or Vault writes it.
+pub(super) fn read_signature(path: &Path) -> Result<[u8; 64], CliError> {
+    parse_signature(&files::read_bytes(path)?).ok_or_else(|| {
+        CliError::Failed(format!(
+            "{} is not an Ed25519 signature: 64 bytes, or the same in hex or Base64",
+            path.display()
+        ))
+    })
+}
+
+fn parse_signature(bytes: &[u8]) -> Option<[u8; 64]> {
+    bytes.try_into().ok().or_else(|| {
+        let text: String = text::decode(bytes).ok()?.split_whitespace().collect();
+        let document: Value = serde_json::from_str(&text).unwrap_or_default();
+        let text = document["signature"].as_str().unwrap_or(&text);
+        // Vault puts `vault:v1:` before the signature.
+        let text = text.rsplit(':').next()?;
+        hexadecimal::parse(text).or_else(|| BASE64_STANDARD.decode(text).ok()?.try_into().ok())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_signature_is_read_in_every_form_that_signers_write() {
+        let signature = [0xfb; 64];
+        let (hex, base64) = (hex::encode(signature), BASE64_STANDARD.encode(signature));
+        let wrapped = format!("{}\r\n{}\r\n", &base64[..76], &base64[76..]);
+        for saved in [&signature[..], hex.as_bytes(), wrapped.as_bytes(), format!("vault:v1:{base64}\n").as_bytes()] {
+            assert_eq!(parse_signature(saved), Some(signature));
+        }
+        assert_eq!((parse_signature(&signature[1..]), parse_signature(&hex.as_bytes()[2..])), (None, None));
+    }
+}

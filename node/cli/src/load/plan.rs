@@ -1,0 +1,270 @@
+//! The schedule of a run: which transaction is sent when, and on which stream. The first section is signed before the
+//! clock starts and each later one during the previous section, so a run can last for days.
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use bizra_transaction::{ChainId, Instruction, Terms, Transfer};
+use bytes::Bytes;
+use ed25519_zebra::SigningKey;
+
+use super::asset::{self, AssetLoad};
+use super::parallel;
+use crate::owner_key;
+
+const AMOUNT: u64 = 1;
+pub(super) const FEE: u64 = 1;
+/// Cost of one transfer to its sender, in base units.
+const COST: u64 = AMOUNT + FEE;
+
+/// Size of a transfer without a memo.
+pub(super) const TRANSFER_BYTES: u32 = 196;
+
+/// Pads a transfer to 256 bytes, the size used in benchmarks of other systems.
+pub(super) const DEFAULT_MEMO_BYTES: u16 = 60;
+
+/// Blocks until a transfer expires. At 40 blocks per second, this outlasts a section and its drain time.
+const EXPIRY_BLOCKS: u64 = 90_000;
+
+/// Seconds of the schedule that are signed together.
+pub(super) const SECTION_SECONDS: u64 = 10;
+
+/// Maximum length of the first section, in seconds.
+pub(super) const FIRST_SECONDS_MAX: u64 = 600;
+
+/// Which accounts pay each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Pattern {
+    /// The accounts take turns, and each pays the next one.
+    Ring,
+    /// Each transfer has a random sender and a random recipient.
+    Random,
+}
+
+impl Pattern {
+    /// The balance that each account needs for a run.
+    pub(super) fn balance_needed(self, transfers: u64, accounts: u64) -> u64 {
+        let mean = transfers.div_ceil(accounts);
+        let most = match self {
+            Self::Ring => mean,
+            // By Chernoff's bound, an account exceeds this with a probability below 10^-27.
+            Self::Random => mean.saturating_mul(2).saturating_add(64),
+        };
+        most.saturating_mul(COST)
+    }
+
+    /// The account of a party in a transaction. Party 0 is the sender, and the others are recipients.
+    fn party(self, transfer: u64, party: u8, accounts: usize, random: &RandomState) -> usize {
+        let number = match self {
+            Self::Ring => transfer + u64::from(party),
+            Self::Random => random.hash_one((transfer, party)),
+        };
+        (number % accounts.max(1) as u64) as usize
+    }
+}
+
+/// A transaction and its due time, relative to the start of the run.
+#[derive(Clone, Debug)]
+pub(super) struct Scheduled {
+    pub(super) due: Duration,
+    pub(super) bytes: Bytes,
+}
+
+/// The part of a run that is not signed yet.
+pub(super) struct Plan {
+    /// The asset to pay in instead of the coin.
+    pub(super) asset: Option<AssetLoad>,
+    chain: ChainId,
+    memo: Vec<u8>,
+    pattern: Pattern,
+    keys: Vec<SigningKey>,
+    /// The next nonce of each account.
+    nonces: Vec<u64>,
+    streams: NonZeroUsize,
+    rate: Arc<AtomicU32>,
+    end: End,
+    /// Number of transactions signed so far.
+    signed: u64,
+    /// Start time of the next section.
+    begun: Duration,
+}
+
+/// Where a plan ends.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum End {
+    /// After this many transactions.
+    Count(u64),
+    /// After this many seconds.
+    Seconds(u64),
+}
+
+/// The transactions that each stream sends in one section of the run, ordered by due time.
+pub(super) type Section = Vec<Vec<Scheduled>>;
+
+/// One transfer of the plan, before it is signed.
+struct Slot {
+    account: usize,
+    /// Its position in the run.
+    number: u64,
+    nonce: u64,
+    due: Duration,
+}
+
+impl Plan {
+    /// Creates a plan for accounts with these keys and nonces. `rate` is in transactions per second and may change
+    /// between sections.
+    pub(super) fn new(
+        (chain, memo_bytes, pattern): (ChainId, u16, Pattern),
+        keys: Vec<SigningKey>,
+        nonces: Vec<u64>,
+        (end, rate): (End, Arc<AtomicU32>),
+        streams: NonZeroUsize,
+    ) -> Self {
+        Self {
+            asset: None,
+            chain,
+            memo: vec![b'.'; memo_bytes.into()],
+            pattern,
+            keys,
+            nonces,
+            streams,
+            rate,
+            end,
+            signed: 0,
+            begun: Duration::ZERO,
+        }
+    }
+
+    /// Returns the number of transactions still to sign, at the current rate.
+    fn left(&self) -> u64 {
+        match self.end {
+            End::Count(count) => count.saturating_sub(self.signed),
+            End::Seconds(seconds) => seconds.saturating_sub(self.begun.as_secs()).saturating_mul(self.rate()),
+        }
+    }
+
+    fn rate(&self) -> u64 {
+        self.rate.load(Ordering::Relaxed).max(1).into()
+    }
+
+    /// Returns the total number of transactions, assuming that the current rate holds.
+    pub(super) fn count(&self) -> u64 {
+        self.signed.saturating_add(self.left())
+    }
+
+    /// Returns true if no section is left to sign.
+    pub(super) fn is_signed(&self) -> bool {
+        self.left() == 0
+    }
+
+    /// Signs the next `seconds` of the schedule, given the chain's height. Returns `None` at the end.
+    ///
+    /// Transactions are spaced evenly. Each account uses one stream, so that its nonces arrive in order.
+    pub(super) fn sign(&mut self, seconds: u64, height: u64) -> Option<Section> {
+        let (rate, first, begun) = (self.rate(), self.signed, self.begun);
+        let count = self.left().min(seconds * rate);
+        if count == 0 {
+            return None;
+        }
+        self.signed += count;
+        self.begun += Duration::from_secs(count.div_ceil(rate));
+        let mut slots: Vec<Vec<Slot>> = (0..self.streams.get()).map(|_| Vec::new()).collect();
+        let (accounts, random) = (self.keys.len().min(self.nonces.len()), RandomState::new());
+        for index in 0..count {
+            let account = self.pattern.party(first + index, 0, accounts, &random);
+            let due = begun + Duration::from_secs_f64(index as f64 / rate as f64);
+            if let (Some(nonce), Some(slots)) = (self.nonces.get_mut(account), slots.get_mut(account % self.streams)) {
+                slots.push(Slot { account, number: first + index, nonce: *nonce, due });
+                *nonce += 1;
+            }
+        }
+        let (keys, expiry_height) = (&self.keys, height.saturating_add(EXPIRY_BLOCKS));
+        let sign = |slot: &Slot| -> Option<Scheduled> {
+            let key = keys.get(slot.account)?;
+            let recipient =
+                |party| owner_key::address(&keys[self.pattern.party(slot.number, party, accounts, &random)]);
+            let (chain, nonce, fee, amount, memo) = (self.chain, slot.nonce, FEE, AMOUNT, &self.memo);
+            let bytes = if let Some(AssetLoad { genesis_hash, asset, payments }) = self.asset {
+                let payments =
+                    (1..=payments).map(|party| Instruction::Pay { asset, recipient: recipient(party), amount });
+                asset::sign(genesis_hash, &Terms { chain, nonce, fee, expiry_height }, payments, memo, key).ok()?
+            } else {
+                Transfer { chain, nonce, fee, expiry_height, recipient: recipient(1), amount, memo }.sign(key).ok()?
+            };
+            Some(Scheduled { due: slot.due, bytes })
+        };
+        Some(slots.iter().map(|slots| parallel::filter_map(slots, sign)).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::super::accounts;
+    use bizra_transaction::Transaction;
+
+    use super::*;
+
+    #[test]
+    fn transfers_have_256_bytes_and_each_account_keeps_its_stream_and_nonces() {
+        let (chain, keys) = (ChainId::new("demo-1").unwrap(), accounts::derive("test", 3));
+        let rate = Arc::new(AtomicU32::new(60));
+        let plan = (End::Count(607), Arc::clone(&rate));
+        let mut plan = Plan::new(
+            (chain, DEFAULT_MEMO_BYTES, Pattern::Ring),
+            keys,
+            vec![5, 0, 7],
+            plan,
+            NonZeroUsize::new(2).unwrap(),
+        );
+        // The first ten seconds are one section, and the rest is another.
+        assert_eq!(plan.sign(10, 0).unwrap().iter().map(Vec::len).sum::<usize>(), 600);
+        rate.store(10, Ordering::Relaxed);
+        let section = plan.sign(10, 0).unwrap();
+        assert!(plan.sign(10, 0).is_none());
+        let read = |stream: &[Scheduled]| -> Vec<_> {
+            let nonce = |scheduled: &Scheduled| {
+                assert_eq!(scheduled.bytes.len(), 256);
+                Transaction::decode(&scheduled.bytes).unwrap().terms.nonce
+            };
+            stream.iter().map(|scheduled| (scheduled.due.as_millis(), nonce(scheduled))).collect()
+        };
+        assert_eq!(read(&section[0]), [(10_000, 205), (10_200, 207), (10_300, 206), (10_500, 208), (10_600, 207)]);
+        assert_eq!(read(&section[1]), [(10_100, 200), (10_400, 201)]);
+    }
+
+    #[test]
+    fn random_transfers_use_every_pair_of_accounts_within_the_required_balance() {
+        let (mut counts, random) = ([[0; 10]; 10], RandomState::new());
+        for transfer in 0..10_000 {
+            let [sender, recipient] = [0, 1].map(|party| Pattern::Random.party(transfer, party, 10, &random));
+            counts[sender][recipient] += 1;
+        }
+        let balance = Pattern::Random.balance_needed(10_000, 10);
+        assert!(
+            counts.iter().all(|sent| !sent.contains(&0) && sent.iter().sum::<u64>() * COST <= balance),
+            "{counts:?}"
+        );
+    }
+
+    #[test]
+    fn a_timed_plan_ends_on_time_when_the_rate_changes() {
+        let (chain, keys) = (ChainId::new("demo-1").unwrap(), accounts::derive("test", 1));
+        let rate = Arc::new(AtomicU32::new(2));
+        let mut plan = Plan::new(
+            (chain, DEFAULT_MEMO_BYTES, Pattern::Ring),
+            keys,
+            vec![0],
+            (End::Seconds(25), Arc::clone(&rate)),
+            NonZeroUsize::MIN,
+        );
+        assert_eq!(plan.count(), 50);
+        assert_eq!(plan.sign(12, 0).unwrap()[0].len(), 24);
+        rate.store(1, Ordering::Relaxed);
+        let lengths: Vec<usize> = std::iter::from_fn(|| plan.sign(10, 0)).map(|section| section[0].len()).collect();
+        assert_eq!((lengths, plan.count()), (vec![10, 3], 37));
+    }
+}

@@ -1,0 +1,147 @@
+//! Prints the receipt of a transaction.
+
+use std::time::Duration;
+
+use bizra_client::{Client, action_to_json, v1};
+use bizra_transaction::{AnyAction, AnyTransaction, Instruction, PartyAction, TransactionId};
+use serde::Serialize;
+use serde_json::Value;
+
+use super::asset::title;
+use super::output::{OutputArgs, progress};
+use super::termination::CliError;
+use bizra_node::state::Failure;
+
+/// The longest wait for the events that have the numbers of new assets.
+const EVENTS_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A transaction, as it is printed.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Receipt {
+    id: String,
+    /// `Admitted`, `Applied` or `Failed`.
+    status: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    height: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    index: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failure: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transaction: Option<String>,
+    /// In hex.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    memo: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failed_action: Option<u32>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    actions: Vec<Value>,
+    /// The numbers of the assets that it created.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    created_assets: Vec<u32>,
+    /// Their codes and issuers.
+    #[serde(skip)]
+    titles: Vec<String>,
+}
+
+impl Receipt {
+    /// The status of a transaction that a node has admitted for ordering.
+    pub(super) fn admitted(id: &impl ToString) -> Self {
+        Self { id: id.to_string(), status: "Admitted", ..Self::default() }
+    }
+
+    /// Describes a finalized transaction, and looks up the assets that it created.
+    pub(super) async fn finalized(receipt: bizra_client::Receipt, client: &Client) -> Self {
+        let bizra_client::Receipt { id, height, index, failure, failed_action, transaction } = receipt;
+        let actions = match AnyTransaction::decode_any(&transaction).map(|decoded| decoded.action) {
+            Ok(AnyAction::Atomic { actions, .. }) => actions,
+            _ => Vec::new(),
+        };
+        let created = |action: &PartyAction| match action.instruction {
+            Instruction::CreateAsset(definition) if failure.is_none() => Some(title(definition.code, action.party)),
+            _ => None,
+        };
+        let titles: Vec<_> = actions.iter().filter_map(created).collect();
+        Self {
+            id: id.to_string(),
+            status: if failure.is_none() { "Applied" } else { "Failed" },
+            height: Some(height),
+            index: Some(index),
+            failure,
+            memo: bizra_node::memo::of(&transaction).map(hex::encode),
+            transaction: Some(hex::encode(transaction)).filter(|transaction| !transaction.is_empty()),
+            failed_action,
+            actions: actions.iter().map(action_to_json).collect(),
+            created_assets: created_assets(client, id, height, titles.len()).await,
+            titles,
+        }
+    }
+
+    /// The failure, with the index and the kind of the failing action.
+    fn cause(&self) -> Option<String> {
+        let (failure, Some(index)) = (self.failure.as_ref()?, self.failed_action) else { return self.failure.clone() };
+        let kind = self.actions.get(index as usize).and_then(|action| action["kind"].as_str());
+        Some(format!("{failure} in action {index}{}", kind.map(|kind| format!(" ({kind})")).unwrap_or_default()))
+    }
+
+    fn text(&self) -> String {
+        let outcome = match (self.height, self.cause()) {
+            (None, _) => format!("{} {}", self.id, self.status),
+            (Some(height), None) => format!("{} {} at height {height}", self.id, self.status),
+            (Some(height), Some(cause)) => format!("{} {} at height {height}: {cause}", self.id, self.status),
+        };
+        let created = self.created_assets.iter().zip(&self.titles);
+        std::iter::once(outcome)
+            .chain(created.map(|(asset, title)| format!("\ncreated asset {asset}: {title}")))
+            .collect()
+    }
+
+    /// Prints the receipt. Returns an error if the transaction failed.
+    pub(super) fn print(self, output: OutputArgs) -> Result<(), CliError> {
+        output.print(&self, Self::text)?;
+        let Some(cause) = self.cause() else { return Ok(()) };
+        let remedy = self.failure.as_deref().and_then(remedy).map(|remedy| format!("; {remedy}")).unwrap_or_default();
+        Err(CliError::Failed(format!("the transaction failed: {cause}{remedy}")))
+    }
+}
+
+/// Reads the numbers of `count` new assets from the events. It only warns if it cannot, because an error would suggest
+/// repeating a transaction that was applied.
+async fn created_assets(client: &Client, id: TransactionId, height: u64, count: usize) -> Vec<u32> {
+    let mut assets = Vec::new();
+    if count == 0 {
+        return assets;
+    }
+    let read = async {
+        let (from, types) = (Some(v1::EventPosition { height, index: 0 }), vec!["AssetCreated".to_owned()]);
+        let mut events = client.events(v1::SubscribeRequest { from, types, ..Default::default() }).await.ok()?;
+        while assets.len() < count {
+            let event = events.next().await.ok()??;
+            assets.extend(event.asset.filter(|_| event.transaction_id == id.0));
+        }
+        Some(())
+    };
+    if tokio::time::timeout(EVENTS_TIMEOUT, read).await != Ok(Some(())) {
+        progress("warning: cannot read the new asset's number from the node's events; find it with `asset list`");
+    }
+    assets
+}
+
+fn remedy(reason: &str) -> Option<&'static str> {
+    Some(match Failure::ALL.into_iter().find(|failure| failure.reason() == reason)? {
+        Failure::PartyUnauthorized => "sign with enough of the party's keys, which `keys show` lists",
+        Failure::UnknownAsset => "use a number that `asset list` shows",
+        Failure::RoleRequired => "act as the account that has the role in `asset show`",
+        Failure::PowerDisabled => "the asset was created without this power, and cannot gain it",
+        Failure::AssetPaused => "the asset's administrator must run `asset resume` first",
+        Failure::HolderFrozen => "the asset's controller must unfreeze the payer or the recipient first",
+        Failure::HolderNotAllowed => "the asset's controller must allow both the payer and the recipient first",
+        Failure::CapExceeded => "mint less; `asset show` has the supply and the cap",
+        Failure::NewKeyUnsigned => "sign with every added key too",
+        Failure::EntryChargeUnpaid => {
+            "fund the sender with the coin, which pays for new holdings, assets and key lists"
+        }
+        _ => return None,
+    })
+}

@@ -1,0 +1,211 @@
+//! Opens the data of released versions with the current version. `node/tests/released/make.sh` records it, and
+//! `features.sh` beside it describes the files.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use bizra_client::{Client, FileJournal, Journal as _, Payment, Signer, Wallet, WalletOptions};
+use bizra_node::configuration::PeeringConfiguration;
+use bizra_test_support::{HANG_TIMEOUT, repository};
+use bizra_transaction::{AssetId, TransactionId};
+use rocksdb::{DB, IteratorMode, Options};
+use serde_json::{Map, Value};
+use tempfile::TempDir;
+
+use crate::common::devnet::Devnet;
+use crate::common::process;
+use crate::common::waiting::wait;
+
+/// The first release with assets, account keys, backups, peering and SDKs.
+const WITH_ASSETS: &str = "b9989e2c";
+
+fn released(commit: &str, extension: &str) -> PathBuf {
+    repository().join(format!("node/tests/released/{commit}.{extension}"))
+}
+
+/// Returns true if `now` contains everything in `before`. Later versions may add fields.
+fn is_superset(now: &Value, before: &Value) -> bool {
+    match (now, before) {
+        (Value::Object(now), Value::Object(before)) => {
+            before.iter().all(|(name, before)| now.get(name).is_some_and(|now| is_superset(now, before)))
+        }
+        (Value::Array(now), Value::Array(before)) => {
+            now.len() == before.len() && now.iter().zip(before).all(|(now, before)| is_superset(now, before))
+        }
+        _ => now == before,
+    }
+}
+
+fn assert_as_recorded(now: &Value, file: impl AsRef<Path>) {
+    let before: Value = serde_json::from_slice(&fs::read(file).unwrap()).unwrap();
+    assert!(is_superset(now, &before), "{now}\nbefore: {before}");
+}
+
+fn assert_same_responses(devnet: &Devnet, commit: &str) {
+    let answers = fs::read_to_string(released(commit, "json")).unwrap();
+    let answers: Map<String, Value> = serde_json::from_str(&answers).unwrap();
+    for (path, before) in &answers {
+        let now = devnet.json(0, path).unwrap();
+        assert!(is_superset(&now, before), "{path}: {now}\nbefore: {before}");
+    }
+}
+
+fn start(commit: &str) -> Devnet {
+    let mut devnet = Devnet::in_folder(unpack(commit), 1, &[]);
+    devnet.run(0);
+    devnet.wait_ready(0);
+    devnet
+}
+
+fn unpack(commit: &str) -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let archive = released(commit, "tar.gz");
+    let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).status().unwrap();
+    assert!(unpacked.success());
+    folder
+}
+
+#[test]
+fn a_chain_of_format_1_verifies_gives_the_same_responses_and_continues() {
+    open_and_continue("ea1cc75");
+}
+
+#[test]
+fn a_chain_of_format_2_verifies_gives_the_same_responses_and_continues() {
+    open_and_continue("072e8a8");
+}
+
+#[test]
+fn the_recorded_chain_of_format_2_has_body_files_runs_and_protocol_version_3() {
+    let folder = unpack("072e8a8");
+    let path = folder.path().join("v0/database");
+    assert!(fs::metadata(path.join("000001.bodies")).unwrap().len() > 0);
+    let database = DB::open_cf_for_read_only(&Options::default(), &path, ["runs"], false).unwrap();
+    assert!(database.iterator_cf(database.cf_handle("runs").unwrap(), IteratorMode::Start).next().is_some());
+    assert!(fs::read_to_string(released("072e8a8", "json")).unwrap().contains("\"protocolVersion\":3"));
+}
+
+#[test]
+fn a_chain_with_assets_and_account_keys_verifies_gives_the_same_responses_and_continues() {
+    open_and_continue(WITH_ASSETS);
+}
+
+#[test]
+fn a_backup_verifies_from_both_points_and_restores_a_node_that_gives_the_same_responses() {
+    let mut devnet = Devnet::in_folder(unpack(WITH_ASSETS), 1, &[]);
+    let (url, hash) = (format!("file://{}", devnet.path("backup")), devnet.genesis().hash.to_string());
+    for point in ["genesis", "snapshot"] {
+        let report = process::json(&["backup", "verify", &url, "--genesis-hash", &hash, "--from", point]);
+        assert_as_recorded(&report, devnet.path(&format!("expected/backup-{point}.json")));
+    }
+    process::run(&["backup", "fetch", &url, "--genesis-hash", &hash, "--out", &devnet.path("fetched")]).unwrap();
+    for name in ["genesis.json", "owners.age"] {
+        assert_eq!(fs::read(devnet.path(&format!("fetched/{name}"))).unwrap(), fs::read(devnet.path(name)).unwrap());
+    }
+
+    process::run(&["reset-database", "--data-dir", &devnet.path("v0")]).unwrap();
+    process::run(&["backup", "restore", &url, "--config", &devnet.configuration_file(0), "--from", "genesis"]).unwrap();
+    devnet.run(0);
+    devnet.wait_height(0, 1);
+    assert_same_responses(&devnet, WITH_ASSETS);
+}
+
+#[test]
+fn an_offline_receipt_verifies_with_the_genesis_its_links_or_a_validator_list() {
+    let folder = unpack(WITH_ASSETS);
+    let [receipt, genesis, links, validators] = ["receipt.json", "genesis.json", "links.txt", "validators.json"]
+        .map(|name| folder.path().join(name).to_str().unwrap().to_owned());
+    let choices: [&[&str]; 3] =
+        [&["--genesis", &genesis], &["--genesis", &genesis, "--links", &links], &["--validators", &validators]];
+    for trust in choices {
+        let report = process::json(&[&["proof", "check", "--offline", &receipt][..], trust].concat());
+        assert_as_recorded(&report, folder.path().join("expected/receipt.json"));
+    }
+}
+
+#[test]
+fn a_prepared_transaction_with_one_of_two_signatures_is_completed_and_applied_once() {
+    let devnet = start(WITH_ASSETS);
+    let [prepared, signature, key, signed] =
+        ["mint.bin", "mint.sig", "second.key", "expected/mint.hex"].map(|name| devnet.path(name));
+    assert_as_recorded(&process::json(&["tx", "show", &prepared]), devnet.path("expected/mint.json"));
+    let attached = process::run(&["tx", "attach", &prepared, "--signature", &signature, "--key", &key]).unwrap();
+    assert_eq!(attached, fs::read_to_string(&signed).unwrap());
+    let (node, timeout) = (devnet.url(0), HANG_TIMEOUT.as_secs().to_string());
+    for _ in 0..2 {
+        process::run(&["tx", "submit", &signed, "--node", &node, "--wait", &timeout]).unwrap();
+        assert_eq!(devnet.json(0, "/v1/assets/1").unwrap()["supply"], "100250");
+    }
+}
+
+#[test]
+fn a_node_without_seed_peers_knows_every_node_of_its_address_book() {
+    let mut devnet = Devnet::in_folder(unpack(WITH_ASSETS), 1, &[]);
+    let expected = devnet.path("expected/peers.json");
+    let peers: [Value; 2] = serde_json::from_slice(&fs::read(&expected).unwrap()).unwrap();
+    let mut configuration = devnet.configuration(0);
+    // Without `allow_loopback`, the node does not connect to the recorded addresses.
+    configuration.peering = Some(PeeringConfiguration {
+        listen: ([127, 0, 0, 1], devnet.peering_port(0)).into(),
+        members: peers.iter().map(|peer| peer["owner"].as_str().unwrap().to_owned()).collect(),
+        ..PeeringConfiguration::default()
+    });
+    fs::write(devnet.configuration_file(0), toml::to_string(&configuration).unwrap()).unwrap();
+    devnet.run(0);
+    devnet.wait_ready(0);
+    assert_as_recorded(&devnet.peers(0).unwrap()["nodes"], expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_open_payment_of_a_rust_journal_is_completed_exactly_once() {
+    let devnet = start(WITH_ASSETS);
+    let client = Client::connect(&devnet.url(0)).await.unwrap();
+    let [signer, recipient] = ["rust.key", "owner.key"].map(|name| Signer::from_key_file(devnet.path(name)).unwrap());
+    let (sender, asset) = (signer.address(), AssetId(1));
+    let payment = |id: &str, amount| Payment {
+        id: Some(id.to_owned()),
+        timeout: Some(HANG_TIMEOUT),
+        ..Payment::new(recipient.address(), amount)
+    };
+    assert_eq!(client.account(sender).await.unwrap().nonce, 1);
+    // The second wallet stands for a restart. It has its own copy, because a wallet unlocks its file asynchronously.
+    for copy in ["first.jsonl", "second.jsonl"].map(|name| devnet.path(name)) {
+        fs::copy(devnet.path("rust.jsonl"), &copy).unwrap();
+        let mut journal = FileJournal::open(&copy).unwrap();
+        let recorded: Vec<String> = journal.load().unwrap().into_iter().map(|entry| entry.transaction).collect();
+        let options = WalletOptions { journal: Some(Box::new(journal)), ..WalletOptions::default() };
+        let wallet = Wallet::open(client.clone(), signer.clone(), options).await.unwrap();
+        let paid = wallet.pay(payment("paid", 5)).await.unwrap();
+        let open = wallet.pay(Payment { asset, memo: "März".into(), ..payment("open", 7) }).await.unwrap();
+        let ids: Vec<_> = recorded.iter().map(|text| TransactionId::of(&hex::decode(text).unwrap())).collect();
+        assert_eq!(ids, [paid.id, open.id]);
+        let account = client.account(sender).await.unwrap();
+        assert_eq!((account.nonce, account.balance), (2, 95));
+        assert_eq!(devnet.json(0, &format!("/v1/assets/1/holdings/{sender}")).unwrap()["balance"], "93");
+    }
+}
+
+fn open_and_continue(commit: &str) {
+    let folder = unpack(commit);
+    let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+    let (data, genesis, key) = (path("v0"), path("genesis.json"), path("owner.key"));
+    // Check the data before a node of this version writes to it.
+    for command in ["replay", "verify"] {
+        let report = process::json(&[command, "--data-dir", &data, "--genesis", &genesis]);
+        assert!(report["blocks"].as_u64() > Some(96), "{command}: {report}");
+    }
+
+    let mut devnet = Devnet::in_folder(folder, 1, &[]);
+    devnet.run(0);
+    devnet.wait_height(0, 1);
+    assert_same_responses(&devnet, commit);
+
+    let epoch = || devnet.json(0, "/v1/validator-sets/latest")?["epoch"].as_u64();
+    let before = wait("the validator set", epoch);
+    let load = ["--count", "300", "--rate", "100", "--accounts", "5", "--sponsor-key", &key, "--require-all"];
+    let load = devnet.load(1, &load).output().unwrap();
+    assert!(load.status.success(), "{}", String::from_utf8_lossy(&load.stderr));
+    wait("the next epoch", || epoch().filter(|now| *now > before));
+    devnet.stop(0);
+}

@@ -1,0 +1,5 @@
+#!/bin/sh
+# Runs the compiler unchanged. Cargo hashes this wrapper's absolute path into the file names of the workspace's crates,
+# which keeps each checkout's crates apart in the shared build directory. Otherwise Cargo would compare only modification
+# times, and could take another checkout's code as current.
+exec "$@"

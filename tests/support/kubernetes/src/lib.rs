@@ -1,0 +1,6 @@
+//! A real API server, a simulated kubelet and an in-process operator, for tests and benchmarks of the operator.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a failed helper fails the test")]
+
+pub mod cluster;
+pub mod kubelet;
+pub mod scenario;

@@ -1,1 +1,0 @@
-//! This crate has no code; its `Cargo.toml` explains its purpose.

@@ -1,0 +1,1 @@
+//! This crate has no code; `.config/hakari.toml` explains its purpose.
