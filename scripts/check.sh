@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# check.sh [devnet|demo|test|test-all]: reports every missing prerequisite and how to fix it. It takes a second and
-# changes nothing. Without an argument, it checks for the first three targets. With an argument, it prints nothing
-# unless there is a problem.
+# check.sh [devnet|demo|test|test-system|test-all]: reports every missing prerequisite and how to fix it. It takes a
+# second and changes nothing. Without an argument, it checks for the first four targets. With an argument, it prints
+# nothing unless there is a problem.
 #
 # This script must run on minimal systems, and with bash 3.2 on macOS.
 set -uo pipefail
@@ -18,17 +18,18 @@ cluster_blocked=0
 said=0
 . "$root/scripts/download.sh"
 
+needs_cluster() { [[ $goal != devnet && $goal != test ]]; }
 has() { command -v "$1" >/dev/null 2>&1; }
 print_problem() { # print_problem MARK PROBLEM REMEDY
     printf '%s %s\n    %s\n' "$1" "$2" "$3" >&2
     said=1
 }
-# A build problem blocks every target. A cluster problem does not block the devnet.
+# A build problem blocks every target. A cluster problem blocks neither the devnet nor `make test`.
 stops_builds() { print_problem "✗" "$1" "$2"; builds_blocked=1; }
-stops_cluster() { [[ $goal == devnet ]] || { print_problem "✗" "$1" "$2"; cluster_blocked=1; }; }
+stops_cluster() { ! needs_cluster || { print_problem "✗" "$1" "$2"; cluster_blocked=1; }; }
 stops_tests() { print_problem "✗" "$1" "$2"; tests_blocked=1; }
 note() { print_problem "•" "$1" "$2"; }
-cluster_note() { [[ $goal == devnet ]] || note "$1" "$2"; }
+cluster_note() { ! needs_cluster || note "$1" "$2"; }
 
 # older VERSION THAN: succeeds if the first dotted version number is lower than the second.
 older() { [[ $1 != "$2" && $(printf '%s\n%s\n' "$1" "$2" | sort -t . -k 1,1n -k 2,2n -k 3,3n | head -n 1) == "$1" ]]; }
@@ -82,6 +83,14 @@ programs() {
 test_prerequisites() {
     local version
     programs stops_tests "$root/tests/packages.txt"
+    has_nodejs || can_download_conda || stops_tests "no Node.js 20.19 or later with npm, which the TypeScript SDK needs" \
+        "install it, or install micromamba: https://mamba.readthedocs.io"
+    can_download_conda || has go || [[ -n ${BIZRA_CLUSTER_BIN:-} ]] ||
+        stops_tests "no micromamba on x86-64 to download the Kubernetes API server, and no Go to compile it" \
+            "install micromamba (https://mamba.readthedocs.io) or Go (https://go.dev/dl)"
+    check_space "$cache" 8 stops_tests "the test cache" BIZRA_CACHE
+    [[ $goal != test ]] || return 0
+    programs stops_tests "$root/tests/packages-system.txt"
     [[ -e /dev/fuse ]] || stops_tests "no /dev/fuse: the power-loss tests record disk writes through FUSE" \
         "modprobe fuse; in a container: start it with --privileged -v /dev:/dev"
     if has java; then
@@ -89,21 +98,18 @@ test_prerequisites() {
         [[ ${version:-0} -ge 17 ]] || stops_tests "Java ${version:-of an unknown version} is older than 17, which Kafka needs" \
             "put Java 17 or 21 first in PATH"
     fi
-    has_nodejs || can_download_conda || stops_tests "no Node.js 20.19 or later with npm, which the TypeScript SDK needs" \
-        "install it, or install micromamba: https://mamba.readthedocs.io"
     if ! has apt-get; then
         compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || [[ -n ${BIZRA_POSTGRES:-} ]] ||
             stops_tests "no PostgreSQL, and no apt to download it" "install it, then: export BIZRA_POSTGRES=/directory/of/initdb"
         has promtool && has prometheus || stops_tests "no Prometheus, and no apt to download it" "put prometheus and promtool in PATH"
     fi
-    check_space "$cache" 8 stops_tests "the test cache" BIZRA_CACHE
     [[ $goal == test-all ]] || return 0
     programs stops_tests "$root/tests/packages-all.txt"
     can_download_conda || stops_tests "no micromamba on x86-64: it downloads MongoDB and the oldest supported Kubernetes" \
         "install micromamba: https://mamba.readthedocs.io"
     git -C "$root" cat-file -e 'ea1cc75^{commit}' 2>/dev/null ||
         stops_tests "this clone lacks the released commits, which the upgrade tests build" "git fetch --unshallow"
-    check_space "$target" 20 stops_tests "make test-all" CARGO_TARGET_DIR
+    check_space "$cache" 20 stops_tests "make test-all" BIZRA_CACHE
 }
 
 tools() {
@@ -121,14 +127,7 @@ tools() {
         (cd "$root" && RUSTUP_AUTO_INSTALL=0 cargo --version) >/dev/null 2>&1 ||
             stops_builds "Rust $wanted is not installed, and rustup's automatic installation is disabled" "in $root, run: rustup toolchain install"
     fi
-    if has protoc; then
-        version=$(protoc --version 2>/dev/null | awk '{print $2}')
-        if older "${version:-0}" 3.15; then
-            note "protoc ${version:-of an unknown version} is older than 3.15" \
-                "no action needed: the first build downloads a newer version; to use your own: export PROTOC=path"
-        fi
-    fi
-    [[ $goal != devnet && $cluster == embedded ]] || return 0
+    needs_cluster && [[ $cluster == embedded ]] || return 0
     wanted=$(awk '$1 == "go" {print $2; exit}' "$root/tools/cluster/go.mod")
     if ! has go; then
         stops_cluster "no go in PATH: parts of the embedded Kubernetes are written in Go" "install Go $wanted or later from https://go.dev/dl"
@@ -280,11 +279,12 @@ privileges
 tools
 programs stops_builds "$root/scripts/packages.txt"
 [[ $kernel != Linux ]] || memory
-check_space "$target" 3 stops_builds "a build" CARGO_TARGET_DIR
-if [[ $goal != devnet ]]; then
+check_space "$target" 1 stops_builds "a build" CARGO_TARGET_DIR
+check_space "$cache" 3 stops_builds "the build cache" BIZRA_CACHE
+if needs_cluster; then
     if [[ -n ${SHELL_KUBECONFIG:-} ]]; then
         note "KUBECONFIG is set ($SHELL_KUBECONFIG) but ignored: the demo and the tests create their own cluster" \
-            "no action needed; to use that cluster instead: make demo KUBECONFIG=$SHELL_KUBECONFIG"
+            "no action needed; to use that cluster instead: make demo KUBECONFIG=$SHELL_KUBECONFIG BIZRA_IMAGE=<pushed image>"
     fi
     case $cluster in
         embedded)
@@ -308,11 +308,12 @@ if [[ $builds_blocked -eq 1 ]]; then
     exit 1
 elif [[ $cluster_blocked -eq 1 ]]; then
     echo "Nothing was changed. \`make devnet\` works here anyway: it runs four validators without Kubernetes." >&2
+    echo "\`make test\` needs neither root nor a cluster." >&2
     exit 1
 elif [[ $tests_blocked -eq 1 ]]; then
-    echo "Nothing was changed. Only the tests are affected: \`make devnet\` and \`make demo\` work here." >&2
+    echo "Nothing was changed. These problems affect only the tests, not \`make devnet\` or \`make demo\`." >&2
     exit 1
 elif [[ $goal == all ]]; then
     [[ $said -eq 0 ]] || echo
-    echo "This machine is ready for \`make devnet\`, \`make demo\` and \`make test\`."
+    echo "This machine is ready for \`make devnet\`, \`make demo\`, \`make test\` and \`make test-system\`."
 fi

@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
-# run.sh [fast|all]: runs the steps of `make test` or `make test-all` one at a time, and prints a summary. tests/suites.sh lists them.
+# run.sh [fast|system|all|shards]: runs the steps of `make test`, `make test-system` or `make test-all` one at a time, and
+# prints a summary. tests/suites.sh lists the steps. `shards` only prints the names of the shards.
 #
-# `all` resumes: it does not repeat a step that has passed with the same source files. An interruption stops everything that was started.
-# STEPS is a regular expression that selects steps by their whole name.
+# `all` runs the shard that SHARD names, or every shard. It does not repeat a step that has passed with the same source
+# files. STEPS is a regular expression that selects steps by their whole name. An interruption stops everything that was
+# started.
 set -uo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cd "$root" || exit
@@ -12,6 +14,14 @@ results=target/log/$suite
 selection="^(${STEPS:-.*})$"
 omitted=()
 . tests/suites.sh
+shards=$(declare -F | sed -n 's/^declare -f shard_//p')
+[[ $suite != shards ]] || { echo "$shards"; exit; }
+[[ $suite != all || -z ${SHARD:-} ]] || grep -qxF -- "$SHARD" <<<"$shards" ||
+    { echo "run.sh: there is no shard '$SHARD'; the shards are: ${shards//$'\n'/ }" >&2; exit 1; }
+suite_all() {
+    local shard
+    for shard in ${SHARD:-$shards}; do "shard_$shard"; done
+}
 
 stop_jobs() {
     # shellcheck disable=SC2046 # one word each
@@ -25,45 +35,44 @@ stop() {
 }
 trap stop INT TERM HUP
 
-# run NAME COMMAND...: runs a step and records its exit status and duration. The step runs in the background, because a shell that waits
-# for a foreground command handles no signals.
+# run NAME COMMAND...: runs a step and records its exit status, duration and sources. The step runs in the background,
+# because a shell that waits for a foreground command handles no signals.
 run() {
     local status begun=$SECONDS
+    rm -f "$results/$1.result"
     scripts/step.sh "$suite/$1" "${@:2}" &
     wait "$!"
     status=$?
-    echo "$status $((SECONDS - begun))" >"$results/$1.result"
+    echo "$status $((SECONDS - begun)) $commit $run_sources" >"$results/$1.result"
     return "$status"
 }
 
 # step NAME COMMAND...: runs a step of the suite, unless it has passed before or is not selected.
 step() {
     position=$((position + 1))
-    if [[ -f $results/$1.result && $(<"$results/$1.result") == 0\ * ]]; then
+    if [[ -f $results/$1.result && $(<"$results/$1.result") == 0\ *"$run_sources" ]]; then
         echo "[$position of $steps] $suite/$1: passed in an earlier run"
     elif [[ $1 =~ $selection ]]; then
         STEP_POSITION="$position of $steps" run "$@"
-    elif [[ ! -f $results/$1.result ]]; then
+    else
         omitted+=("$1")
     fi
 }
+rust_step() { step "$@"; }
 
 summarize() {
-    local result status seconds total=0 strict=${CI:-} complete=
-    [[ $suite == fast ]] || strict=yes
-    if [[ ${#omitted[@]} -gt 0 ]]; then
-        echo "the suite is incomplete, because STEPS omits: ${omitted[*]}"
-    elif [[ $suite == all ]]; then
-        complete=yes
-    fi
+    local name status seconds step_sources total=0
+    [[ ${#omitted[@]} -eq 0 ]] || echo "the suite is incomplete, because STEPS omits: ${omitted[*]}"
     : >"$results/summary"
-    for result in "$results"/*.result; do
-        read -r status seconds <"$result"
-        [[ $result == */build-* ]] || total=$((total + seconds))
-        echo "$(basename "$result" .result) $status ${result%.result}.log" >>"$results/summary"
+    for name in "${names[@]}"; do
+        [[ -f $results/$name.result ]] || continue
+        read -r status seconds _ step_sources <"$results/$name.result"
+        [[ $step_sources == "$run_sources" ]] || continue
+        total=$((total + seconds))
+        echo "$name $status $results/$name.log" >>"$results/summary"
     done
-    echo "this run took $((SECONDS - started)) s, and all test steps $total s; the logs are in $root/$results"
-    awk -v complete="$complete" -v strict="$strict" -f tests/summary.awk "$results/summary"
+    echo "this run of commit $commit took $((SECONDS - started)) s, and all test steps $total s; the logs are in $root/$results"
+    awk -v strict="${CI:-}" -f tests/summary.awk "$results/summary"
 }
 
 # Prints a hash of the source files. Outside a Git checkout it is never the same twice.
@@ -74,23 +83,31 @@ sources() {
 mapfile -t names < <(step() { echo "$1"; } && "suite_$suite")
 steps=${#names[@]}
 printf '%s\n' "${names[@]}" | grep -E -- "$selection" >/dev/null ||
-    { echo "run.sh: STEPS='${STEPS:-}' matches no step; the steps are: ${names[*]}" >&2; exit 1; }
+    { echo "run.sh: STEPS='${STEPS:-}' matches no step; the steps are: ${names[*]}. CONTRIBUTING.md describes the other tiers." >&2; exit 1; }
 
-scripts/check.sh "$([[ $suite == all ]] && echo test-all || echo test)" || exit 1
-. scripts/sudo-session.sh
-run_sources=$([[ $suite == fast ]] || sources)
-[[ $suite == all && -f $results/sources && $(<"$results/sources") == "$run_sources" ]] || rm -rf "$results"
+if [[ $suite == all && ${SHARD:-} == simulation || $suite == fast && -n ${STEPS:-} ]]; then
+    scripts/check.sh devnet && scripts/setup.sh || exit 1
+elif [[ $suite == fast ]]; then
+    scripts/check.sh test && scripts/setup.sh tests/packages.txt || exit 1
+else
+    scripts/check.sh "test-$suite" || exit 1
+    . scripts/sudo-session.sh
+    scripts/setup.sh tools/cluster/packages.txt tests/packages{,-system}.txt || exit 1
+fi
+commit=$(git describe --always --abbrev=8 --dirty --exclude '*' 2>/dev/null) || commit=unknown
+run_sources=$(sources | cut -c 1-16)
+[[ $suite == all ]] || rm -rf "$results"
 mkdir -p "$results"
-echo "$run_sources" >"$results/sources"
 
-# Downloads mostly wait for the network, so they overlap with the compiler. A failure there must not wait for the compiler either.
-run build-packages scripts/setup.sh tools/cluster/packages.txt tests/packages.txt || { summarize; exit 1; }
-for build in build_tools build_rust; do
-    (trap stop INT TERM HUP && "$build") &
-done
-for _ in 1 2; do
-    wait -n || { stop_jobs; summarize; exit 1; }
-done
+if [[ $suite != all && -z ${STEPS:-} ]]; then
+    # Downloads mostly wait for the network, so they overlap with the compiler. A failure there must not wait for the compiler either.
+    for build in "tools_$suite" "build_$suite"; do
+        (trap stop INT TERM HUP && "$build") &
+    done
+    for _ in 1 2; do
+        wait -n || { stop_jobs; exit 1; }
+    done
+fi
 
 position=0
 "suite_$suite"

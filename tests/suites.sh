@@ -1,91 +1,155 @@
 # shellcheck shell=bash
-# suites.sh: the steps of `make test` and `make test-all`, sourced by run.sh. Steps run one at a time, so that none competes with another
-# for the CPU. A test that is too slow for `make test` is marked `#[ignore = "<reason>; make test-all runs it"]`.
+# suites.sh: the steps of `make test`, `make test-system` and each shard of `make test-all`. Steps run one at a time, so
+# that none competes with another for the CPU, and each builds or downloads what it needs.
+#
+# The script that sources this file defines `step NAME COMMAND...` and `rust_step`. The command of a `rust_step` runs
+# Rust tests, and only lists them if TEST_LIST is set.
 
-bin=${CARGO_TARGET_DIR:-$PWD/target}/release
+bin=${CARGO_TARGET_DIR:-$PWD/target}/debug
 cargo_test=tests/cargo-test.sh
+product=(bizra-node bizra-operator bizra-projection kubectl-bizra)
+simulator=(tests/with.sh bizra-sim -- "$bin/bizra-sim")
+# A search that ends at a time limit. Like fuzzing, it has its own target: make model-operator.
+open_ended=no_interleaving_violates_a_property_within_wider_bounds
 
-build_tools() {
-    run build-tools tests/with.sh cluster edge postgres kafka prometheus python nodejs -- tests/npm.sh
+# A whole tier first downloads its tools and compiles its code at the same time.
+tools_fast() { run build-tools tests/with.sh control-plane python nodejs -- tests/npm.sh; }
+build_fast() {
+    run build-tests cargo build --locked --workspace --tests --bin bizra-sim "${product[@]/#/--bin=}" &&
+        run build-api-server cargo build --locked --workspace --test={api_server,campaign,mutate}
+}
+tools_system() { run build-tools tests/with.sh cluster edge postgres kafka prometheus -- true; }
+build_system() { run build-tests cargo build --locked --workspace --test='*' --bin=bizra-{image,faults} "${product[@]/#/--bin=}"; }
+
+# api_server NAME TOOLS ARGUMENT...
+api_server() {
+    # shellcheck disable=SC2086 # a list of words
+    rust_step "$1" tests/with.sh "${product[@]}" $2 control-plane -- $cargo_test --test api_server "${@:3}"
 }
 
-build_rust() {
-    run build-binaries cargo build --release --locked --workspace --bin bizra-image --bin bizra-node --bin bizra-operator \
-        --bin bizra-projection --bin kubectl-bizra --bin bizra-sim --bin bizra-faults &&
-        run build-tests $cargo_test --lib --bins --tests --no-run
+# One step for each module, so that an interrupted run repeats little.
+e2e() {
+    local module
+    for module in "$@"; do rust_step "e2e-$module" tests/e2e/test.sh all "$module::"; done
 }
 
-# The steps that both suites have. The arguments go to the Rust test programs.
-common_steps() {
+# The arguments go to the Rust test programs.
+unprivileged_steps() {
     step links scripts/docs.sh check
-    step references python3 -B scripts/reference --check "$bin"
-    step unit tests/with.sh edge -- $cargo_test ${1:+--benchmarks} --lib --bins --test it --test fuzz --test vectors -- "$@"
+    step references tests/with.sh "${product[@]}" -- python3 -B scripts/reference --check "$bin"
+    rust_step unit $cargo_test --exclude bizra-node --tests -- --skip "$open_ended" "$@"
+    # Tests that mostly wait for other processes run more threads than there are cores.
+    rust_step node tests/with.sh ${1:+s3} -- $cargo_test --package bizra-node --tests -- --test-threads 6 "$@"
+    step sdk-typescript tests/with.sh bizra-node nodejs -- tests/npm.sh test
+}
+
+tooling_steps() {
+    step shards tests/check-shards.sh
     step cluster-unit tests/go-unit.sh tools/cluster ./cmd/cluster ./csi/... ./internal/... ./policy/...
-    step scripts $cargo_test --as-root --test scripts -- "$@"
-    # The remaining tests mostly wait for other processes, so they run more threads than there are cores.
-    step node tests/with.sh ${1:+s3} -- $cargo_test --test node -- --test-threads 6 "$@"
-    step sdk-typescript tests/with.sh nodejs -- tests/npm.sh test
+    rust_step scripts $cargo_test --as-root --test scripts -- --include-ignored
 }
 
 suite_fast() {
-    common_steps
-    step sdk-python tests/with.sh -- sdk/python/test.sh
-    step simulation "$bin/bizra-sim" --seeds "${SIM_SEEDS:-40}" --require-views 30000 --require-faults 100000 --require-epochs 500
-    step simulation-clients "$bin/bizra-sim" clients --seeds 1000
-    step faults tests/faults/run.sh "$bin/bizra-node" --kills 8 --cuts 2 --flips 8
-    step api-server tests/with.sh cluster edge -- $cargo_test --test api_server --test campaign --test mutate -- --test-threads 8
-    step services tests/with.sh edge postgres kafka prometheus -- $cargo_test --test edge --test projections --test monitoring -- --test-threads 4
-    step e2e tests/e2e/test.sh
+    unprivileged_steps
+    step sdk-python tests/with.sh bizra-node -- sdk/python/test.sh
+    step simulation "${simulator[@]}" --seeds "${SIM_SEEDS:-200}" --require-views 150000 --require-faults 100000 --require-epochs 2000
+    step simulation-clients "${simulator[@]}" clients --seeds 1000
+    api_server api-server '' --test campaign --test mutate -- --test-threads 8
 }
 
-suite_all() {
-    local mode module
+suite_system() {
+    tooling_steps
+    step faults tests/with.sh bizra-{node,faults} -- tests/faults/run.sh "$bin/bizra-node" --kills 8 --cuts 2 --flips 8
+    api_server other-gateways edge -- --ignored manifests_for_other_gateways
+    rust_step services tests/with.sh "${product[@]}" edge postgres kafka prometheus -- \
+        $cargo_test --test edge --test projections --test monitoring -- --test-threads 4
+    rust_step e2e tests/e2e/test.sh
+}
+
+shard_core() {
     step lint make lint
     step site make docs
-    common_steps --include-ignored
-    step sdk-typescript-installed tests/with.sh browser nodejs -- tests/npm.sh test:slow
-    step sdk-python tests/with.sh browser -- sdk/python/test.sh all
-    step doc-tests $cargo_test --doc
-    step cometbft-unit tests/go-unit.sh bench/cometbft ./internal/...
+    unprivileged_steps --include-ignored
+    tooling_steps
+    step sdk-typescript-installed tests/with.sh bizra-node browser nodejs -- tests/npm.sh test:slow
+    step sdk-python tests/with.sh bizra-node browser -- sdk/python/test.sh all
+    step doc-tests cargo test --locked --workspace --doc
+}
 
-    step simulation "$bin/bizra-sim" --seeds "${SIM_SEEDS:-1250}" --require-views 1000000 --require-faults 100000 --require-epochs 10000
-    step simulation-pace "$bin/bizra-sim" pace
-    step simulation-clients "$bin/bizra-sim" clients
+shard_simulation() {
+    step simulation "${simulator[@]}" --seeds "${SIM_SEEDS:-1250}" --require-views 1000000 --require-faults 100000 --require-epochs 10000
+    step simulation-pace "${simulator[@]}" pace
+    step simulation-clients "${simulator[@]}" clients
     step simulation-determinism make sim-determinism SEEDS=100
     step simulation-planted make sim-planted
     step twins make twins
     step planted-copy make planted-copy
-    step upgrade make upgrade
-    step flood "$bin/bizra-faults" flood --node "$bin/bizra-node" --rate 1000 --no-latency-limit
+}
+
+shard_disks() {
+    local mode
     for mode in fit archive default foreign; do
-        step "full-$mode" tests/faults/full.sh "$bin" --mode "$mode" --size 512 --times 3 --rate 3000
+        step "full-$mode" tests/with.sh bizra-{node,faults} -- tests/faults/full.sh "$bin" --mode "$mode" --size 512 --times 3 --rate 3000
     done
+}
 
-    step api-server tests/with.sh cluster edge -- $cargo_test --test api_server --test campaign --test mutate -- \
+# The product's limits on latency and recovery time. This shard needs an otherwise idle machine.
+shard_limits() {
+    step flood make flood
+    step e2e-repeat make e2e-repeat
+}
+
+shard_releases() {
+    step upgrade make upgrade
+    api_server upgrade-operator released-operator -- --include-ignored upgrade::
+    e2e rollback
+}
+
+shard_operator() {
+    api_server api-server edge --test campaign --test mutate -- \
         --test-threads 8 --include-ignored --skip argocd:: --skip flux:: --skip upgrade::
-    step api-server-oldest tests/with.sh cluster edge oldest-kubernetes -- $cargo_test --test api_server -- --test-threads 8
-    step api-server-newest env BIZRA_CLUSTER_SOURCE=1 tests/with.sh cluster edge -- $cargo_test --test api_server -- --test-threads 8
-    step upgrade-operator make upgrade-operator
+    api_server api-server-oldest oldest-kubernetes -- --test-threads 8
     step planted-operator make planted-operator
-    step argocd tests/with.sh cluster edge argocd -- $cargo_test --test api_server -- --ignored argocd::
-    step flux tests/with.sh cluster flux -- $cargo_test --test api_server -- --ignored flux::
+    api_server argocd 'edge argocd' -- --include-ignored argocd::
+    api_server flux flux -- --include-ignored flux::
+}
 
-    step edge tests/with.sh edge hydra nginx nodejs python -- $cargo_test --test edge -- --include-ignored
-    step monitoring tests/with.sh edge postgres prometheus jaeger -- $cargo_test --test monitoring -- --include-ignored
-    step stores tests/projections/all.sh
+shard_newest() {
+    BIZRA_CLUSTER_SOURCE=1 api_server api-server-newest '' -- --test-threads 8
+    rust_step e2e-newest env BIZRA_CLUSTER_SOURCE=1 BIZRA_LOGS=1 tests/e2e/test.sh ordinary resilience::
+    rust_step e2e-ipv6 make --silent e2e-ipv6
+}
 
-    # One step for each module, so that an interrupted run repeats little.
-    for module in $(tests/e2e/test.sh modules); do
-        step "e2e-$module" tests/e2e/test.sh all "$module::"
-    done
-    step e2e-pages tests/e2e/test.sh pages
-    step e2e-restore make e2e-restore SECONDS=60
-    step e2e-regions make e2e-regions
-    step e2e-alerts env QUIET=5 tests/e2e/test.sh alerts
-    step e2e-ipv6 make e2e-ipv6
-    step e2e-newest env BIZRA_CLUSTER_SOURCE=1 BIZRA_LOGS=1 tests/e2e/test.sh ordinary resilience::
+shard_edge() {
+    rust_step edge tests/with.sh "${product[@]}" edge hydra nginx nodejs python -- $cargo_test --test edge -- --include-ignored
+    rust_step monitoring tests/with.sh "${product[@]}" edge postgres prometheus jaeger -- $cargo_test --test monitoring -- --include-ignored
+    e2e gateway read_models
+}
 
-    step compiled-node tests/compiled.sh
+shard_stores() { rust_step stores tests/projections/all.sh; }
+
+shard_e2e-healing() { e2e healing faults replacement resilience leadership status startup platforms ends; }
+
+shard_e2e-members() { e2e validators security admission on_kubernetes; }
+
+shard_e2e-recovery() {
+    e2e recovery history mass_loss
+    rust_step e2e-restore make --silent e2e-restore SECONDS=60
+}
+
+shard_e2e-changes() {
+    rust_step e2e-alerts make --silent e2e-alerts QUIET=5
+    e2e changes
+}
+
+shard_e2e-install() {
+    rust_step e2e-installation tests/e2e/test.sh installation
+    rust_step e2e-pages tests/e2e/test.sh pages
+}
+
+shard_e2e-regions() { rust_step e2e-regions make --silent e2e-regions; }
+
+shard_image() {
     step dockerfile make test-dockerfile
-    step image-faults tests/image/faults.sh "$bin/../from-source.tar" --kills 60 --cuts 25 --flips 40
+    step image-faults tests/with.sh bizra-faults -- tests/image/faults.sh "$bin/../from-source.tar" --kills 60 --cuts 25 --flips 40
 }

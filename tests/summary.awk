@@ -1,22 +1,23 @@
 # summary.awk: adds up the results of tests/run.sh, lists the skipped tests, and exits with 1 if the run failed.
 #
-# Each input line is the name, exit status and log file of a step. If `strict` is not empty, a test that is skipped unexpectedly
-# fails the run. The only expected skip is one that is left to `make test-all`, and only if `complete` is empty: it is set when every step
-# of that suite has run.
+# Each input line is the name, exit status and log file of a step. If `strict` is not empty, a skipped test fails the run
+# unless its reason names the make target that runs it.
 {
-    step = $1; status = $2; log_file = $3; ok = 0; bad = 0
+    step = $1; status = $2; log_file = $3; ok = 0; bad = 0; counted = 0
     while ((getline line < log_file) > 0) {
         split(line, word)
         if (line ~ /^test result: /) {
-            ok += word[4]; bad += word[6]
+            ok += word[4]; bad += word[6]; counted = 1
+        } else if (line ~ /^(#|ℹ) pass [0-9]+$/) {
+            ok += word[3]; counted = 1
         } else if (line ~ /^test [^ ]+ \.\.\. ignored/) {
             if (!(word[2] in reason)) order[++ignored] = word[2]
             sub(/^test [^ ]+ \.\.\. ignored(, )?/, "", line)
             reason[word[2]] = line == "" ? "no reason given" : line
         } else if (line ~ /^test [^ ]+ (- should panic )?\.\.\. /) {
             ran[word[2]]
-        } else if (line ~ /^ok +\t/) {
-            ok++
+        } else if (line ~ /^(ok|\?) +\t/) {
+            ok += line !~ /\[no test/; counted = 1
         } else if (line ~ /^FAIL\t/) {
             bad++
         } else if (line ~ /^(totals  |found )/) {
@@ -24,9 +25,10 @@
         }
     }
     close(log_file)
-    # A step without test results counts as one test, except for a build that succeeded.
     if (status != 0 && bad == 0) bad = 1
-    if (ok + bad == 0 && step !~ /^build/) ok = 1
+    if (ok + bad == 0 && counted) { print step ": no test ran"; bad = 1 }
+    # Any other command counts as one test.
+    if (ok + bad == 0) ok = 1
     if (bad > 0) failed_steps = failed_steps " " step
     passed += ok; failed += bad
 }
@@ -35,7 +37,7 @@ END {
         test = order[i]
         if (test in ran) continue
         skipped++
-        expected = complete == "" && reason[test] ~ /; make test-all runs it$/
+        expected = reason[test] ~ /; make [a-z-]+ runs it$/
         print (expected ? "skipped: " : "UNEXPECTED SKIP: ") test " (" reason[test] ")"
         if (!expected && strict != "") failed++
     }

@@ -51,12 +51,10 @@ fn missing_programs_are_reported_and_installed_if_possible() {
 #[test]
 fn outdated_tools_are_reported() {
     let machine = Machine::complete().unwrap();
-    machine.install("protoc", "echo libprotoc 3.12.4").unwrap();
     machine.install("go", "echo go1.19.8").unwrap();
     machine.remove("rustup").unwrap();
     machine.install("cargo", "echo cargo 1.63.0").unwrap();
     let output = check(&machine, "scripts/check.sh", false);
-    assert_reports(&output, "protoc 3.12.4 is older than 3.15", "the first build downloads a newer version");
     assert_reports(&output, "Go 1.19.8 is older than", "https://go.dev/dl");
     assert_reports(&output, "Rust 1.63.0 is older than", "https://rustup.rs");
     machine.remove("cargo").unwrap();
@@ -100,10 +98,21 @@ fn prerequisites_of_the_tests_stop_only_the_tests() {
     machine.remove("redis-check-rdb").unwrap();
     // The package lists exist, but have no candidate.
     machine.install("apt-cache", "echo ' 500 main amd64 Packages'; echo ' Candidate: (none)'").unwrap();
-    let output = check(&machine, "scripts/check.sh test", false);
+    let output = check(&machine, "scripts/check.sh test-system", false);
     assert_reports(&output, "Java 11 is older than 17", "first in PATH");
     assert_reports(&output, "apt has no package called redis-tools", "apt-get update");
     check(&machine, "scripts/check.sh demo", true);
+}
+
+#[test]
+fn make_test_needs_no_root_and_none_of_the_programs_of_the_system_tests() {
+    let machine = Machine::complete().unwrap();
+    for program in ["buildah", "java", "redis-check-rdb", "runc"] {
+        machine.remove(program).unwrap();
+    }
+    let as_nobody = "setpriv --reuid=65534 --regid=65534 --clear-groups bash scripts/check.sh";
+    check(&machine, &format!("{as_nobody} test"), true);
+    check(&machine, &format!("{as_nobody} test-system"), false);
 }
 
 #[test]

@@ -12,7 +12,7 @@ fn with(tool: &str) -> Machine {
     machine.remove("apt-get").unwrap();
     // Create the build's artifacts.
     machine
-        .install("cargo", "mkdir -p target/release && touch target/release/bizra-image target/release/bizra-node")
+        .install("cargo", "mkdir -p target/debug && touch target/debug/bizra-image target/debug/bizra-node")
         .unwrap();
     fs::create_dir_all(machine.home().join(".cache/bizra/native")).unwrap();
     let version = fs::read_to_string(machine.checkout().join("Cargo.lock")).unwrap();
@@ -125,6 +125,15 @@ fn an_operator_that_others_use_is_not_replaced_by_a_demo() {
     );
     let changes = calls(&machine, &["helm", "kubectl"]);
     assert!(changes.iter().all(|call| call.starts_with("kubectl get ")), "{changes:#?}");
+}
+
+#[test]
+fn a_demo_on_an_existing_cluster_asks_for_an_image_before_it_builds() {
+    let machine = with("kind");
+    machine.install("kubectl", "exit 1").unwrap();
+    let result = machine.run("make demo KUBECONFIG=/home/me/staging").unwrap();
+    assert!(!result.succeeded && result.output.contains("BIZRA_IMAGE=registry"), "{}", result.output);
+    assert_eq!(calls(&machine, &["cargo", "helm"]), Vec::<String>::new());
 }
 
 #[test]

@@ -8,13 +8,13 @@ use bizra_script_tests::Machine;
 fn with_steps(steps: &str) -> Machine {
     let machine = Machine::complete().unwrap();
     let suites = format!(
-        "build_tools() {{ :; }}\nbuild_rust() {{ :; }}\nsuite_fast() {{\n{steps}\n}}\nsuite_all() {{ suite_fast; }}\n"
+        "tools_fast() {{ :; }}\nbuild_fast() {{ :; }}\nsuite_fast() {{\n{steps}\n}}\nshard_one() {{ suite_fast; }}\n"
     );
     fs::write(machine.checkout().join("tests/suites.sh"), suites).unwrap();
     for script in ["scripts/check.sh", "scripts/setup.sh"] {
         fs::write(machine.checkout().join(script), "#!/bin/bash\n").unwrap();
     }
-    machine.install("git", r"printf 'Makefile\0'").unwrap();
+    machine.install("git", r"[[ $1 == describe ]] && echo 0123abcd || printf 'Makefile\0'").unwrap();
     machine
 }
 
@@ -26,13 +26,11 @@ fn ignoring(reason: &str) -> String {
 }
 
 #[test]
-fn a_test_that_is_left_to_the_complete_suite_is_listed_and_must_run_there() {
+fn a_test_that_is_left_to_the_complete_suite_is_listed() {
     let machine = with_steps(&ignoring(", slow; make test-all runs it"));
     let result = machine.run("CI=true make test").unwrap();
     let summary = "skipped: b (slow; make test-all runs it)\n1 passed, 0 failed, 1 skipped";
     assert!(result.succeeded && result.output.contains(summary), "{}", result.output);
-    let result = machine.run("make test-all").unwrap();
-    assert!(!result.succeeded && result.output.contains("UNEXPECTED SKIP: b"), "{}", result.output);
 }
 
 #[test]
@@ -81,12 +79,47 @@ fn selected_steps_count_toward_the_complete_suite() {
 }
 
 #[test]
-fn a_skip_is_expected_while_steps_of_the_complete_suite_are_omitted() {
-    let machine = with_steps(&format!("{}\nstep other true", ignoring(", slow; make test-all runs it")));
-    let result = machine.run("make test-all STEPS=unit").unwrap();
-    assert!(result.succeeded && result.output.contains("skipped: b"), "{}", result.output);
-    let result = machine.run("make test-all STEPS=other").unwrap();
-    assert!(!result.succeeded && result.output.contains("UNEXPECTED SKIP: b"), "{}", result.output);
+fn a_shard_runs_only_its_steps_and_reports_the_commit() {
+    let machine = with_steps("step first false\n}\nshard_two() {\nstep second true");
+    assert!(!machine.run("make test-all SHARD=one").unwrap().succeeded);
+    let result = machine.run("make test-all SHARD=two").unwrap();
+    assert!(result.succeeded && result.output.contains("commit 0123abcd"), "{}", result.output);
+    let result = machine.run("make test-all").unwrap();
+    assert!(result.output.contains("1 passed, 1 failed"), "{}", result.output);
+    let result = machine.run("make test-all SHARD=three").unwrap();
+    assert!(!result.succeeded && result.output.contains("the shards are: one two"), "{}", result.output);
+}
+
+#[test]
+fn a_step_that_runs_no_test_fails() {
+    for output in ["test result: ok. 0 passed; 0 failed; 0 ignored", r"ok  \tcsi\t0.1s [no tests to run]", "# pass 0"] {
+        let result = with_steps(&format!("step other true\nstep unit printf '{output}\\n'")).run("make test").unwrap();
+        assert!(!result.succeeded && result.output.contains("unit: no test ran"), "{}", result.output);
+    }
+}
+
+/// Checks a shard that runs this test program with these arguments.
+fn check_shards(arguments: &str) -> (bool, String) {
+    let machine = with_steps(&format!("rust_step unit tests/cargo-test.sh -- {arguments}"));
+    machine.install("rustc", "echo host").unwrap();
+    let program = std::env::current_exe().unwrap();
+    let cargo = format!(
+        r#"until [[ $1 == -- ]]; do shift; done; CARGO_PKG_NAME=p $CARGO_TARGET_HOST_RUNNER {} "${{@:2}}""#,
+        program.display()
+    );
+    machine.install("cargo", &cargo).unwrap();
+    let result = machine.run("open_ended=none:: tests/check-shards.sh").unwrap();
+    (result.succeeded, result.output)
+}
+
+#[test]
+fn a_test_without_a_shard_and_a_filter_without_a_test_are_reported() {
+    let (succeeded, output) = check_shards("");
+    assert!(succeeded, "{output}");
+    let (succeeded, output) = check_shards("--skip a_step_that_runs_no_test");
+    assert!(!succeeded && output.contains(":\np scripts runner::a_step_that_runs_no_test_fails\n"), "{output}");
+    let (succeeded, output) = check_shards("misspelled::");
+    assert!(!succeeded && output.contains("no test is selected"), "{output}");
 }
 
 #[test]
