@@ -1,25 +1,31 @@
 #!/usr/bin/env bash
-# make.sh NODE NAME [PROJECTION]: records a small chain with a released `bizra-node`, for the tests that open it with the current version.
+# make.sh NODE NAME [PROJECTION [CHECKOUT]]: records a small chain with a released `bizra-node`, for the tests that open
+# it with the current version.
 #
 #   NAME.tar.gz   the data directory of one validator; the keys inside are test data
 #   NAME.json     the responses of that version to queries about the chain
 #   NAME.sql.gz   a dump of the PostgreSQL read model, if PROJECTION names the `bizra-projection` of the same version
 #
+# From b9989e2c on, pass CHECKOUT: a clone of that version, in which `cargo build --release -p bizra-node` has built
+# NODE. The archive then also has the files that features.sh lists.
+#
 # BIZRA_POSTGRES is the directory of PostgreSQL's binaries.
 set -euo pipefail
 node=$(realpath "$1")
 projection=${3:+$(realpath "$3")}
+checkout=${4:+$(realpath "$4")}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 work=$(mktemp -d)
 database=$(mktemp -d)
 devnet=
 projecting=
+nodes=
 stop() {
     local process
-    for process in $projecting $devnet; do
+    for process in $projecting $nodes $devnet; do
         { kill "$process"; wait "$process"; } || true
     done
-    devnet='' projecting=''
+    devnet='' projecting='' nodes=''
 }
 # PostgreSQL refuses to run as root.
 postgres() {
@@ -32,6 +38,8 @@ cd "$work"
 export BIZRA_NODE=http://127.0.0.1:27901
 
 start() {
+    # The loop below must not find the line of the previous start.
+    : >devnet.log
     "$node" devnet --validators 1 --dir . --base-port 27900 >devnet.log 2>&1 &
     devnet=$!
     until grep -q 'are ready' devnet.log; do
@@ -64,6 +72,13 @@ dump_read_model() {
     "$BIZRA_POSTGRES/pg_dump" --no-owner "$url"
 }
 
+# The queries to record, and the files to archive. A devnet creates its other files at every start.
+queries=()
+files=(genesis.json owner.key v0/{database,signer,snapshots})
+# shellcheck source-path=SCRIPTDIR source=features.sh
+. "$here/features.sh"
+[[ -z $checkout ]] || build_payers
+
 owner=$("$node" keygen --out owner.key)
 other=$("$node" keygen --out other.key)
 "$node" init-key --data-dir v0 --chain-id devnet --node-name v0 --volume-id devnet-v0 >v0.json
@@ -76,6 +91,7 @@ submit stake reserve 3000
 submit stake release 9999
 submit stake release 500
 load 120 60
+[[ -z $checkout ]] || record_assets
 # After a restart, the database has both tables and a write-ahead log.
 stop
 start
@@ -83,6 +99,7 @@ start
 load 300 20000
 submit tx send --to "$other" --amount 7 --memo 'after the restart'
 submit stake release 9999
+[[ -z $checkout ]] || record_journals
 load 60 60
 height=$(curl --silent --show-error --fail http://127.0.0.1:27902/v1/chain | sed 's/.*"finalizedHeight":\([0-9]*\).*/\1/')
 {
@@ -93,13 +110,15 @@ height=$(curl --silent --show-error --fail http://127.0.0.1:27902/v1/chain | sed
     answer "/v1/validator-sets/$((height / 32))"
     answer "/v1/checkpoints/$((height / 32 * 32))"
     answer "/v1/blocks/$height"
+    for query in "${queries[@]}"; do answer "$query?height=$height"; done
     while read -r id; do answer "/v1/transactions/$id"; done <ids
     printf '\n}\n'
 } >answers.json
+[[ -z $checkout ]] || record_offline_files
 [[ -z $projection ]] || dump_read_model "$height" >read-model.sql
 stop
+[[ -z $checkout ]] || record_backup_and_address_book
 
-# A devnet creates the other files at every start.
-tar --create --gzip --owner 0 --group 0 --exclude 'LOG*' --file "$here/$2.tar.gz" genesis.json owner.key v0/{database,signer,snapshots}
+tar --create --gzip --owner 0 --group 0 --exclude 'LOG*' --file "$here/$2.tar.gz" "${files[@]}"
 cp answers.json "$here/$2.json"
 [[ -z $projection ]] || gzip --best --no-name <read-model.sql >"$here/$2.sql.gz"

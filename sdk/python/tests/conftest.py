@@ -31,13 +31,15 @@ def abort_on_hang():
     faulthandler.cancel_dump_traceback_later()
 
 
-@pytest.fixture(scope="session")
-def devnet(tmp_path_factory):
+def run_devnet(tmp_path_factory, settings, archive=None):
     binary = os.environ.get("BIZRA_NODE_BINARY") or pytest.fail("set BIZRA_NODE_BINARY to the path of bizra-node")
     # The devnet exits if one of its ports is taken. These are below the ports that the kernel assigns.
     for port in random.sample(range(12_000, 16_000, 40), 5):
         directory = tmp_path_factory.mktemp("chain") / "devnet"
-        options = f"--base-port {port} --accounts 1 --epoch-blocks 32 --minimum-fee 1 --stop-on-stdin-close".split()
+        if archive:
+            directory.mkdir()
+            subprocess.run(["tar", "-xzf", archive, "-C", directory], check=True)
+        options = f"--base-port {port} {settings} --stop-on-stdin-close".split()
         command, pipe = [binary, "devnet", "--dir", directory, *options], subprocess.PIPE
         with subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True) as process:
             if any("validators are ready" in line for line in process.stdout):
@@ -45,6 +47,17 @@ def devnet(tmp_path_factory):
                 process.communicate()
                 return
     pytest.fail("the devnet did not start")
+
+
+@pytest.fixture(scope="session")
+def devnet(tmp_path_factory):
+    yield from run_devnet(tmp_path_factory, "--accounts 1 --epoch-blocks 32 --minimum-fee 1")
+
+
+@pytest.fixture(scope="module")
+def released(tmp_path_factory):
+    archive = Path(__file__).parents[3] / "node/tests/released/b9989e2c.tar.gz"
+    yield from run_devnet(tmp_path_factory, "--validators 1", archive)
 
 
 @pytest.fixture(scope="session")

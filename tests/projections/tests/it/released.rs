@@ -1,25 +1,99 @@
 //! The current version continues a projection that a released version wrote. `node/tests/released/make.sh` recorded the
 //! projection with its chain.
 
+use std::path::Path;
 use std::process::Command;
 
 use bizra_projections::{Postgres, beside_node};
-use bizra_test_support::{Process, Progress, free_port, hundred_ports, named};
+use bizra_test_support::{HANG_TIMEOUT, Process, Progress, free_port, http, hundred_ports, named, repository, wait};
+use tempfile::TempDir;
+use tokio_postgres::Client;
 
 use crate::postgres::{client, reach, watermark};
 use crate::{postgres_assets, scenario};
 
-const RELEASED: &str = "../../node/tests/released/072e8a8";
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_released_projection_keeps_its_rows_and_readers_and_then_projects_assets() {
+/// Unpacks the chain of a release, and loads its dump into a new server.
+fn restore(commit: &str) -> (TempDir, Postgres) {
     let (folder, postgres) = (tempfile::tempdir().unwrap(), Postgres::start());
     // Older versions of psql do not know the commands \restrict and \unrestrict.
     let restore = r#"tar -xzf "$1.tar.gz" -C "$2" && gzip -dc "$1.sql.gz" | grep -Ev '^\\(un)?restrict ' | "$3" -q -v ON_ERROR_STOP=1 "$4""#;
     let mut shell = Command::new("sh");
-    shell.args(["-c", restore, "sh", RELEASED]).arg(folder.path()).arg(named("BIZRA_POSTGRES").join("psql"));
+    shell.args(["-c", restore, "sh"]).arg(repository().join("node/tests/released").join(commit));
+    shell.arg(folder.path()).arg(named("BIZRA_POSTGRES").join("psql"));
     let output = shell.arg(postgres.url()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    (folder, postgres)
+}
+
+/// Returns the process and its gRPC URL.
+fn start_devnet(folder: &Path, port: u16) -> (Process, String) {
+    let mut devnet = Command::new(named("BIZRA_NODE_BINARY"));
+    devnet.args(["devnet", "--validators", "1", "--base-port", &port.to_string(), "--dir"]).arg(folder);
+    (Process::start(&devnet, &folder.join("devnet.log")), format!("http://127.0.0.1:{}", port + 1))
+}
+
+fn projection_command(mode: &str, postgres: &Postgres, node: &str, folder: &Path) -> Command {
+    let mut projection = Command::new(beside_node("bizra-projection"));
+    projection.args([mode, "--database", &postgres.url(), "--node", node]);
+    projection.args(["--monitoring", &format!("127.0.0.1:{}", free_port())]);
+    projection.arg("--ca").arg(postgres.ca());
+    projection.arg("--genesis").arg(folder.join("genesis.json"));
+    projection
+}
+
+/// Returns a query for each view that an idle chain does not change. It selects the columns that exist now.
+async fn ledger_queries(client: &Client) -> Vec<String> {
+    let sql = "SELECT format('SELECT ROW(%s)::text FROM bizra.%I ORDER BY 1',
+             string_agg(quote_ident(column_name), ', ' ORDER BY ordinal_position), table_name)
+         FROM information_schema.columns WHERE table_schema = 'bizra' AND table_name IN ('accounts', 'account_keys',
+             'account_transactions', 'assets', 'asset_movements', 'holdings', 'transactions', 'validators')
+         GROUP BY table_name";
+    client.query(sql, &[]).await.unwrap().iter().map(|row| row.get(0)).collect()
+}
+
+async fn results(client: &Client, queries: &[String]) -> Vec<Vec<String>> {
+    let mut results = Vec::new();
+    for sql in queries {
+        results.push(client.query(sql.as_str(), &[]).await.unwrap().iter().map(|row| row.get(0)).collect());
+    }
+    results
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_released_projection_with_assets_keeps_its_rows_continues_and_equals_a_rebuild() {
+    let (folder, postgres) = restore("b9989e2c");
+    let client = client(&postgres).await;
+    let (height, queries) = (watermark(&client).await, ledger_queries(&client).await);
+    let before = results(&client, &queries).await;
+    assert_eq!(before.iter().filter(|rows| !rows.is_empty()).count(), 8);
+
+    let (port, _held) = hundred_ports();
+    let (_devnet, node) = start_devnet(folder.path(), port);
+    let projection = |mode: &str| projection_command(mode, &postgres, &node, folder.path());
+    let _projection = Process::start(&projection("postgres"), &folder.path().join("projection.log"));
+    reach(&client, height + 5).await;
+    assert_eq!(results(&client, &queries).await, before);
+
+    wait("the node to be ready", || http::is_ok(port + 4, "/readyz").then_some(()));
+    let mut mint = Command::new(named("BIZRA_NODE_BINARY"));
+    mint.args(["tx", "submit", "--wait", &HANG_TIMEOUT.as_secs().to_string(), "--node", &node, "--output", "json"]);
+    let output = mint.arg(folder.path().join("expected/mint.hex")).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let receipt: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    reach(&client, receipt["height"].as_i64().unwrap()).await;
+    let totals = "SELECT (supply, (SELECT sum(balance) FROM bizra.holdings WHERE asset = 1),
+         (SELECT count(*) = max(height) FROM bizra.blocks))::text FROM bizra.assets WHERE asset = 1";
+    assert_eq!(client.query_one(totals, &[]).await.unwrap().get::<_, &str>(0), "(100250,100250,t)");
+
+    let continued = results(&client, &queries).await;
+    let output = projection("rebuild").output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert_eq!(results(&client, &queries).await, continued);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_released_projection_keeps_its_rows_and_readers_and_then_projects_assets() {
+    let (folder, postgres) = restore("072e8a8");
 
     let (report, client) = (client(&postgres).await, client(&postgres).await);
     let grants = "CREATE ROLE reader; GRANT USAGE ON SCHEMA bizra TO reader;
@@ -39,18 +113,9 @@ async fn a_released_projection_keeps_its_rows_and_readers_and_then_projects_asse
     assert!(height > 96 && before.len() > 480, "height {height}, {} transactions", before.len());
 
     let (port, _held) = hundred_ports();
-    let mut devnet = Command::new(named("BIZRA_NODE_BINARY"));
-    devnet.args(["devnet", "--validators", "1", "--base-port", &port.to_string(), "--dir"]).arg(folder.path());
-    let _devnet = Process::start(&devnet, &folder.path().join("devnet.log"));
-    let (node, key) = (format!("http://127.0.0.1:{}", port + 1), folder.path().join("owner.key").display().to_string());
-    let projection = |mode: &str| {
-        let mut projection = Command::new(beside_node("bizra-projection"));
-        projection.args([mode, "--database", &postgres.url(), "--node", &node]);
-        projection.args(["--monitoring", &format!("127.0.0.1:{}", free_port())]);
-        projection.arg("--ca").arg(postgres.ca());
-        projection.arg("--genesis").arg(folder.path().join("genesis.json"));
-        projection
-    };
+    let (_devnet, node) = start_devnet(folder.path(), port);
+    let key = folder.path().join("owner.key").display().to_string();
+    let projection = |mode: &str| projection_command(mode, &postgres, &node, folder.path());
     let _projection = Process::start(&projection("postgres"), &folder.path().join("projection.log"));
 
     reach(&client, height + 5).await;
