@@ -242,7 +242,7 @@ sim-determinism: setup ## Simulate SEEDS=1000 networks twice, with different thr
 .PHONY: sim-planted
 sim-planted: setup ## Inject bugs into the consensus core one at a time; the simulator must find each within SEEDS=1000
 	@scripts/step.sh build-planted cargo build --locked --workspace --features bizra-simulator/planted --bin bizra-planted
-	@$(BIN)/bizra-planted --seeds $(SEEDS)
+	@$(BIN)/bizra-planted --seeds $(SEEDS) --seed-file node/simulator/planted-seeds.txt $(if $(RECORD),--record)
 
 .PHONY: mutants
 mutants: setup ## Run mutation tests on the consensus core and the signing record (over an hour); FILTER=regex selects some
@@ -290,7 +290,7 @@ faults-node: binaries ## Test real validators with KILLS=300 kills, CUTS=100 pow
 		$(if $(RATE),--rate $(RATE)) $(if $(SEED),--seed $(SEED))
 
 .PHONY: soak
-soak: build-dist ## Run a devnet with ACCOUNTS=1000000 for MINUTES=30 at RATE=n and check for losses and slowdowns; MODE=fit|archive|default|foreign fills file systems of SIZE=1024 MiB instead; JSON in target/soak/
+soak: build-dist ## Run a devnet with ACCOUNTS=1000000 for MINUTES=30 at RATE=n and check for losses and slowdowns; MODE=fit|archive|default|undersized|foreign fills file systems of SIZE=1024 MiB instead; JSON in target/soak/
 	@scripts/step.sh build-faults $(BUILD_DIST) --bin bizra-faults
 ifdef MODE
 	@tests/faults/full.sh $(DIST) --mode $(MODE) $(if $(SIZE),--size $(SIZE)) $(if $(RATE),--rate $(RATE))

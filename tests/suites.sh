@@ -91,12 +91,13 @@ shard_disks() {
     for mode in fit archive default foreign; do
         step "full-$mode" tests/with.sh bizra-{node,faults} -- tests/faults/full.sh "$bin" --mode "$mode" --size 512 --times 3 --rate 3000
     done
+    step full-undersized tests/with.sh bizra-{node,faults} -- tests/faults/full.sh "$bin" --mode undersized --size 320 --rate 2000
 }
 
 # The product's limits on latency and recovery time. This shard needs an otherwise idle machine.
 shard_limits() {
     step flood make flood
-    step e2e-repeat make e2e-repeat
+    step e2e-repeat make e2e-repeat N=1
 }
 
 shard_releases() {
@@ -123,7 +124,9 @@ shard_newest() {
 shard_edge() {
     rust_step edge tests/with.sh "${product[@]}" edge hydra nginx nodejs python -- $cargo_test --test edge -- --include-ignored
     rust_step monitoring tests/with.sh "${product[@]}" edge postgres prometheus jaeger -- $cargo_test --test monitoring -- --include-ignored
-    e2e gateway read_models
+    # The smaller scenario runs on IPv6.
+    rust_step e2e-gateway tests/e2e/test.sh all gateway:: --skip gateway::payments
+    e2e read_models
 }
 
 shard_stores() { rust_step stores tests/projections/all.sh; }

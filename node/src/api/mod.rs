@@ -28,8 +28,8 @@ mod policy;
 mod problem;
 mod queries;
 mod routes;
-#[cfg(test)]
-pub(crate) mod testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 mod trace;

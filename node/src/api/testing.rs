@@ -4,8 +4,8 @@
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -17,21 +17,22 @@ use bizra_proto::policy::Policy;
 use bizra_simplex::block::Block;
 use bizra_simplex::types::Height;
 use bizra_simplex::types::{Digest, Epoch, Signature, ValidatorIndex};
+use bizra_transaction::ChainId;
 use bytes::Bytes;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 
-use super::*;
+use super::{BlockReader, Gateway, GatewayMetrics, ledger_endpoint, serve_grpc, serve_http};
 use crate::block_store::BlockView;
 use crate::connections::{ClientListener, ConnectionMetrics};
 use crate::event_store;
-use crate::mempool::{Outlets, PackedBatch, Role, TransactionMetrics};
-use crate::state::{BlockOutcome, Ledger, LedgerMetrics};
+use crate::mempool::{Outlets, PackedBatch, Role, TransactionMetrics, TransactionPool};
+use crate::state::{BlockOutcome, Ledger, LedgerMetrics, LedgerReader};
 use crate::storage::Database;
 use crate::storage::StorageError;
 
 /// Name of the chain of the node.
-pub(crate) const CHAIN: &str = "demo-1";
+pub const CHAIN: &str = "demo-1";
 
 #[derive(Default)]
 struct Blocks {
@@ -71,12 +72,15 @@ impl BlockReader for Blocks {
 }
 
 /// A running node and its addresses.
-pub(crate) struct OneNode {
-    pub(crate) grpc: String,
+pub struct OneNode {
+    /// The URL of the gRPC services.
+    pub grpc: String,
     /// The Ledger service alone, as released versions serve it.
-    pub(crate) ledger_only: String,
-    pub(crate) http: SocketAddr,
-    pub(crate) registry: bizra_monitoring::Registry,
+    pub ledger_only: String,
+    /// The address of the REST API.
+    pub http: SocketAddr,
+    /// The node's metrics.
+    pub registry: bizra_monitoring::Registry,
     stop: watch::Sender<bool>,
     stopping: Arc<AtomicBool>,
     ordering: Option<JoinHandle<()>>,
@@ -85,11 +89,13 @@ pub(crate) struct OneNode {
 }
 
 impl OneNode {
-    pub(crate) async fn start(accounts: Vec<GenesisAccount>) -> Self {
+    /// Starts a node with these accounts, at the default protocol version.
+    pub async fn start(accounts: Vec<GenesisAccount>) -> Self {
         Self::start_at(Parameters::default().protocol_version, accounts).await
     }
 
-    pub(crate) async fn start_at(protocol_version: u32, accounts: Vec<GenesisAccount>) -> Self {
+    /// Starts a node at this protocol version.
+    pub async fn start_at(protocol_version: u32, accounts: Vec<GenesisAccount>) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let database = Database::open(folder.path()).unwrap();
         let validators = Vec::new();
