@@ -247,7 +247,8 @@ async fn lead(
         default_image: parse_image(&node_image),
         default_pull_secrets: arguments
             .default_image_pull_secrets
-            .into_iter()
+            .iter()
+            .map(|name| name.trim().to_owned())
             .filter(|name| !name.is_empty())
             .collect(),
         status_interval: Duration::from_secs(arguments.status_interval_seconds),
@@ -311,7 +312,7 @@ async fn wait_for_fields(client: &Client, metrics: &Metrics, health: &Health) ->
             return Ok(());
         }
         let what = format!(
-            "the CRDs are older than this operator and lack {}; apply the CRDs of this version: kubectl apply --server-side --filename crds/",
+            "the CRDs are older than this operator and lack {}; apply the CRDs of this version: kubectl apply --server-side -k crds",
             unknown.join(", ")
         );
         tracing::warn!("{what}");

@@ -274,6 +274,7 @@ impl Cached for Pod {
         self.spec = Some(PodSpec {
             containers: spec.containers.into_iter().map(bare).collect(),
             init_containers,
+            image_pull_secrets: spec.image_pull_secrets,
             node_name: spec.node_name,
             termination_grace_period_seconds: spec.termination_grace_period_seconds,
             ..PodSpec::default()

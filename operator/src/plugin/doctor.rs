@@ -268,7 +268,7 @@ fn outdated_crds(fields: &[String]) -> Vec<String> {
     }
     let fields = fields.join(", ");
     vec![format!(
-        "the installed CRDs are older than this plugin and drop {fields}; apply the CRDs of this release with `kubectl apply --server-side -f crds/`"
+        "the installed CRDs are older than this plugin and drop {fields}; apply the CRDs of this release with `kubectl apply --server-side -k crds`"
     )]
 }
 

@@ -7,7 +7,7 @@ use crate::{
     api::{BizraNode, SecretReference},
     controllers::fixtures::{claim_of, container, default_image, node, node_observed, written},
     resources::pull_secrets,
-    runtime::Write,
+    runtime::{Cached as _, Write},
 };
 
 fn secrets(names: &[&str]) -> Vec<SecretReference> {
@@ -58,6 +58,7 @@ fn an_inherited_pull_secret_replaces_only_a_pod_that_cannot_start_without_it() {
         let mut pod = new_pod(&node, created_in);
         let waiting = container("key", &json!({"waiting": {"reason": reason}}));
         pod.status = serde_json::from_value(json!({"phase": phase, "initContainerStatuses": [waiting]})).unwrap();
+        pod.prune();
         let eviction = Write::evict_unchanged(&pod);
         let plan = plan(&node, &Observed { pod: Some(pod), ..after.clone() }, &default_image()).unwrap();
         assert_eq!(plan.steps.iter().any(|step| step.write == eviction), is_replaced, "{phase} {reason}");
