@@ -9,12 +9,14 @@ cd "$root"
 . scripts/cached.sh
 fail() { echo "release.sh: $*" >&2; exit 1; }
 image=${IMAGE:-} programs=${PROGRAMS:-} out=${OUT:-$root/dist}
-[[ $image =~ ^[^@[:space:]]+@sha256:[0-9a-f]{64}$ ]] ||
+[[ $image =~ ^(([^/@[:space:]]+/)?[a-z0-9][a-z0-9._/-]*)(:[A-Za-z0-9._-]+)?@sha256:[0-9a-f]{64}$ ]] ||
     fail "IMAGE must name the pushed image by its digest, as in registry.example.com/bizra@sha256:…; \`docker push\` prints it"
+repository=${BASH_REMATCH[1]}
 version=$(scripts/lint-version.sh --print)
 [[ ${VERSION:-$version} == "$version" ]] ||
     fail "VERSION is $VERSION, but the programs report $version; omit VERSION, or change the version in Cargo.toml"
 [[ $programs != no || -z ${DOWNLOADS:-} ]] || fail "the krew manifest needs the plugin; omit DOWNLOADS or PROGRAMS=no"
+[[ ${PARTS:-} == no || -e .git ]] || fail "the SBOMs need a Git checkout; clone the repository, or omit them with PARTS=no"
 if ! command -v helm >/dev/null || ! command -v kubectl >/dev/null; then
     PATH=$PATH:${BIZRA_CLUSTER_BIN:-$(tools/cluster/build.sh control-plane)}
 fi
@@ -23,7 +25,7 @@ trap 'rm -rf -- "$work"' EXIT
 mkdir -p "$out" "$work/made"
 
 cp -r charts/bizra-operator "$work/chart"
-sed -i "s#^  repository: .*#  repository: ${image%@*}#; s#^  tag: .*#  tag: \"\"#; s#^  digest: .*#  digest: ${image#*@}#" "$work/chart/values.yaml"
+sed -i "s#^  repository: .*#  repository: $repository#; s#^  tag: .*#  tag: \"\"#; s#^  digest: .*#  digest: ${image#*@}#" "$work/chart/values.yaml"
 helm package "$work/chart" --destination "$work/made" >/dev/null
 kubectl kustomize crds >"$work/made/crds.yaml"
 kubectl kustomize config/default | sed "s#localhost/bizra:dev#$image#" >"$work/made/install.yaml"
@@ -62,6 +64,8 @@ if [[ $programs != no ]]; then
     for name in bizra-node kubectl-bizra; do
         [[ "$("$programs/$name" --version) " == *" $version "* ]] ||
             fail "$programs/$name does not report version $version; build it with scripts/build-portable.sh"
+        [[ $(ldd "$programs/$name") != *librocksdb* ]] ||
+            echo "release.sh: WARNING: $name needs this machine's RocksDB; build it with scripts/build-portable.sh" >&2
         install -D --target-directory "$work/$name" "$programs/$name"
         cp LICENSE "$work/$name/"
         [[ $name != kubectl-bizra ]] || "$programs/$name" man >"$work/$name/$name.1"
@@ -89,4 +93,7 @@ YAML
 fi
 (cd "$work/made" && sha256sum -- * >SHA256SUMS)
 cp "$work/made"/* "$out/"
-ls "$out"
+ls "$work/made"
+for file in "$out"/*; do
+    [[ -e $work/made/${file##*/} ]] || echo "release.sh: WARNING: $file is not part of this release; remove it before you publish" >&2
+done

@@ -81,11 +81,11 @@ metadata:
   name: {{ include "bizra-operator.name" $ }}-dashboard-{{ base $path | trimSuffix ".json" }}
   namespace: {{ $.Release.Namespace }}
   labels:
-    {{- with $.Values.metrics.dashboards.labels }}
+    {{- with ($.Values.metrics.dashboards).labels }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
     {{- include "bizra-operator.labels" $ | nindent 4 }}
-  {{- with $.Values.metrics.dashboards.annotations }}
+  {{- with ($.Values.metrics.dashboards).annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 data:

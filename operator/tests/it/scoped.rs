@@ -284,7 +284,10 @@ async fn the_chart_installs_under_any_name_alongside_other_releases() {
     // Install the same name in another namespace, and another name in the same namespace.
     helm(&["install", "one", CHART, "--namespace", "releases-two", "--create-namespace"]).await;
     let values = "--set=watchNamespaces={releases},metrics.mode=Disabled,metrics.labels.release=kps";
-    let notes = helm(Vec::leak(vec!["install", "two", CHART, "--namespace", "releases", values])).await;
+    // Values that are reused from ea1cc75 have no dashboards.
+    let more = format!("--set=metrics.dashboards=null,image.tag=v3,image.digest=sha256:{}", "0".repeat(64));
+    let notes = helm(Vec::leak(vec!["install", "two", CHART, "--namespace", "releases", values, more.leak()])).await;
+    assert!(notes.contains("image.tag has no effect"), "{notes}");
     assert!(notes.contains("values under metrics have no effect"), "{notes}");
     helm(&["upgrade", "one", CHART, "--namespace", "releases-two"]).await;
     for (release, namespace) in [("one", "releases-two"), ("two", "releases"), ("one", "releases")] {
