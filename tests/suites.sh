@@ -52,7 +52,7 @@ tooling_steps() {
 suite_fast() {
     unprivileged_steps
     step sdk-python tests/with.sh bizra-node -- sdk/python/test.sh
-    step simulation "${simulator[@]}" --seeds "${SIM_SEEDS:-200}" --require-views 150000 --require-faults 100000 --require-epochs 2000
+    step simulation "${simulator[@]}" --seeds "${SIM_SEEDS:-200}" --require-views 200000 --require-faults 5000000 --require-epochs 4000
     step simulation-clients "${simulator[@]}" clients --seeds 1000
     api_server api-server '' --test campaign --test mutate -- --test-threads 8
 }
