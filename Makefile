@@ -20,8 +20,9 @@ ifeq ($(origin KUBECONFIG),command line)
 export CLUSTER := existing
 else
 export CLUSTER ?= embedded
-export SHELL_KUBECONFIG := $(KUBECONFIG)
-unexport KUBECONFIG
+export SHELL_KUBECONFIG := $(filter-out /dev/null,$(KUBECONFIG))
+# Left unset, it would select ~/.kube/config.
+export KUBECONFIG := /dev/null
 endif
 
 ##@ Everyday

@@ -109,7 +109,7 @@ minikube_() {
 }
 
 existing() {
-    [[ -n ${KUBECONFIG:-} ]] || fail "CLUSTER=existing needs the cluster's KUBECONFIG: make demo KUBECONFIG=path"
+    [[ ${KUBECONFIG:-/dev/null} != /dev/null ]] || fail "CLUSTER=existing needs the cluster's KUBECONFIG: make demo KUBECONFIG=path"
     case $command in
         kubeconfig) echo "$KUBECONFIG" ;;
         *) echo "using the cluster of $KUBECONFIG: nothing to $command" ;;

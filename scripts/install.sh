@@ -9,6 +9,7 @@ root=$(cd "$here/.." && pwd)
 image=${BIZRA_IMAGE:-localhost/bizra:dev}
 cluster=${CLUSTER:-embedded}
 
+[[ $cluster != existing ]] || "$here/cluster.sh" kubeconfig >/dev/null
 # Never replace an operator that the demo did not install. The demo labels the namespace that it creates.
 if [[ $cluster == existing ]] && kubectl get crd networks.bizra.io >/dev/null 2>&1 &&
     [[ $(kubectl get namespace bizra-system --output jsonpath='{.metadata.labels.bizra\.io/demo}' 2>/dev/null) != true ]]; then

@@ -17,6 +17,8 @@ version=$(scripts/lint-version.sh --print)
     fail "VERSION is $VERSION, but the programs report $version; omit VERSION, or change the version in Cargo.toml"
 [[ $programs != no || -z ${DOWNLOADS:-} ]] || fail "the krew manifest needs the plugin; omit DOWNLOADS or PROGRAMS=no"
 [[ ${PARTS:-} == no || -e .git ]] || fail "the SBOMs need a Git checkout; clone the repository, or omit them with PARTS=no"
+# Packaging needs no cluster, but some kubectl wrappers ask the current one for its version.
+export KUBECONFIG=/dev/null
 if ! command -v helm >/dev/null || ! command -v kubectl >/dev/null; then
     PATH=$PATH:${BIZRA_CLUSTER_BIN:-$(tools/cluster/build.sh control-plane)}
 fi

@@ -32,12 +32,12 @@ pub(crate) const CHART: &str = "../../charts/bizra-operator";
 const OWN: &str = "bizra-scoped";
 
 /// Returns a command for the Helm binary in `BIZRA_HELM`, or else the one that comes with the test cluster.
+/// It has no cluster until the caller selects one.
 pub(crate) fn helm() -> Command {
-    if let Some(program) = std::env::var_os("BIZRA_HELM") {
-        return Command::new(program);
-    }
-    let programs = std::env::var_os("BIZRA_CLUSTER_BIN").expect("BIZRA_CLUSTER_BIN is set; run `make test`");
-    Command::new(Path::new(&programs).join("helm"))
+    let default = || bizra_test_support::named("BIZRA_CLUSTER_BIN").join("helm").into();
+    let mut helm = Command::new(std::env::var_os("BIZRA_HELM").unwrap_or_else(default));
+    helm.env("KUBECONFIG", "/dev/null");
+    helm
 }
 
 /// Returns the objects that the chart renders with these values.
