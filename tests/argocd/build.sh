@@ -7,10 +7,11 @@ cd "$here"
 
 . "$here/../../scripts/go-settings.sh"
 . "$here/../../scripts/cached.sh"
+go_skip_optimization
 build() {
-    echo "building Argo CD (about ten minutes)" >&2
+    echo "building Argo CD (several minutes)" >&2
     mkdir "$1"
-    go build -buildvcs=false -ldflags '-s -w' -o "$1/argocd" github.com/argoproj/argo-cd/v3/cmd 2> >(grep -v '^go: downloading ' >&2)
+    go_build -o "$1/argocd" github.com/argoproj/argo-cd/v3/cmd
     local module
     module=$(go list -m -f '{{.Dir}}' github.com/argoproj/argo-cd/v3)
     mkdir "$1/crds"

@@ -7,11 +7,12 @@ cd "$here"
 
 . "$here/../../scripts/go-settings.sh"
 . "$here/../../scripts/cached.sh"
+go_skip_optimization
 build() {
     local controller=github.com/fluxcd/source-controller module
-    echo "building Flux's source controller (about seven minutes)" >&2
+    echo "building Flux's source controller (several minutes)" >&2
     mkdir "$1"
-    go build -buildvcs=false -ldflags '-s -w' -o "$1/" "$controller" 2> >(grep -v '^go: downloading ' >&2)
+    go_build -o "$1/" "$controller"
     module=$(go list -m -f '{{.Dir}}' "$controller")
     mkdir "$1/crds"
     install -m 644 -t "$1/crds" "$module"/config/crd/bases/*.yaml
