@@ -19,6 +19,9 @@ use crate::chain::reached;
 /// Timeout of a request to a node.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Time for the other nodes to finalize a block that one node already has.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
 /// Why a query failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LedgerError {
@@ -120,19 +123,7 @@ impl Ledger {
     /// Returns the state of an owner and the outcome of a transaction.
     pub async fn owner(&self, query: OwnerQuery<'_>) -> Result<OwnerView, LedgerError> {
         let (height, voters) = witnesses(self.voters.clone())?;
-        let total = total_power(&voters);
-        let mut requests: FuturesUnordered<_> = voters
-            .into_iter()
-            .map(|voter| async move {
-                let response = tokio::time::timeout(REQUEST_TIMEOUT, query_owner(voter.channel, query, height)).await;
-                response.ok()?.ok().map(|response| (voter.power, response))
-            })
-            .collect();
-        let mut responses = Vec::new();
-        while let Some(response) = requests.next().await {
-            responses.extend(response);
-        }
-        agreed(responses, total)
+        agreed_with_retry(total_power(&voters), move || query_all(voters.clone(), query, height)).await
     }
 
     /// Submits a signed transaction to every available node. Use [`Self::owner`] to find out whether it was applied.
@@ -158,6 +149,39 @@ impl Ledger {
             }
         }
     }
+}
+
+/// Repeats a query once if enough nodes respond but they disagree. The validator sets and the policy are not read at
+/// the query's height, so correct nodes differ when an epoch ends between their responses.
+async fn agreed_with_retry<T, F>(total: u64, mut query: impl FnMut() -> F) -> Result<T, LedgerError>
+where
+    T: PartialEq,
+    F: Future<Output = Vec<(u64, T)>>,
+{
+    let responses = query().await;
+    // A retry would only double the timeout of nodes that do not respond.
+    agreed(responses.iter().map(|(power, _)| (*power, ())).collect(), total)?;
+    if let Ok(response) = agreed(responses, total) {
+        return Ok(response);
+    }
+    tokio::time::sleep(RETRY_DELAY).await;
+    agreed(query().await, total)
+}
+
+/// The power and response of each node that responds in time.
+async fn query_all(voters: Vec<LedgerNode>, query: OwnerQuery<'_>, height: u64) -> Vec<(u64, OwnerView)> {
+    let mut requests: FuturesUnordered<_> = voters
+        .into_iter()
+        .map(|voter| async move {
+            let response = tokio::time::timeout(REQUEST_TIMEOUT, query_owner(voter.channel, query, height)).await;
+            response.ok()?.ok().map(|response| (voter.power, response))
+        })
+        .collect();
+    let mut responses = Vec::new();
+    while let Some(response) = requests.next().await {
+        responses.extend(response);
+    }
+    responses
 }
 
 async fn query_owner(channel: Channel, query: OwnerQuery<'_>, height: u64) -> Result<OwnerView, Status> {
@@ -263,6 +287,20 @@ mod tests {
         assert_eq!(chosen(&[(1, 9)]), Err(LedgerError::TooFew));
         assert_eq!(chosen(&[(0, 9), (0, 9), (0, 9)]), Err(LedgerError::TooFew), "full nodes are not witnesses");
         assert_eq!(chosen(&[(1, 0), (1, 0)]), Err(LedgerError::TooFew));
+    }
+
+    #[tokio::test]
+    async fn a_query_is_repeated_once_if_an_epoch_ends_between_two_responses() {
+        let (split, same) = (vec![(1, "old"), (1, "new")], vec![(1, "new"); 2]);
+        for (rounds, expected) in [
+            (vec![same.clone()], Ok("new")),
+            (vec![split.clone(), same], Ok("new")),
+            (vec![split; 2], Err(LedgerError::NoAgreement)),
+            (vec![vec![(1, "new")]], Err(LedgerError::NoAgreement)),
+        ] {
+            let mut rounds = rounds.into_iter();
+            assert_eq!(agreed_with_retry(4, || std::future::ready(rounds.next().unwrap())).await, expected);
+        }
     }
 
     #[test]
