@@ -243,6 +243,9 @@ reasons! {
     // [adoption](../restore.md#restore-the-objects).
     // Action: Delete or rename that object.
     NameTaken,
+    // A finalizer or a dependent keeps a deleted object from being removed.
+    // Action: [Runbook](../runbooks/stalled.md)
+    DeletionBlocked,
     // The referenced Network is not in this namespace.
     // Action: Create it, or correct the reference.
     NetworkMissing,

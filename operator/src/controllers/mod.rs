@@ -3,6 +3,7 @@
 pub mod bizra_node;
 pub mod caches;
 mod context;
+mod deletion;
 mod fault_metric;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::panic)]

@@ -1,14 +1,14 @@
-//! Applies the progress deadline after a reconcile: requeues a waiting object in time, and reports the errors that
-//! ended a reconcile before its own report.
+//! Applies the progress deadline after a reconcile: requeues a waiting object in time, and reports the errors and
+//! deletions that ended a reconcile before its own report.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
-use super::{Context, ReconcileError, caches::CachedKind};
+use super::{Context, ReconcileError, caches::CachedKind, deletion};
 use crate::{
-    api::{Code, condition},
+    api::{Code, Network, WaitStatus, condition},
     domain::{
         conditions::{Conditions, Reason, condition_events},
         deadline::{Deadline, Wait},
@@ -34,8 +34,7 @@ pub(super) async fn check<K: CachedKind + Tracked>(
     if error.is_none() && is_waiting != Some(true) {
         return again;
     }
-    let key = (object.namespace().unwrap_or_default(), object.network().unwrap_or_default().to_owned());
-    let network = context.caches.networks.last_watched(&key);
+    let network = network_of(context, object);
     let deadline = Deadline::of(network.as_deref());
     if let Some(error) = error
         && (is_waiting.is_none() || matches!(error, ReconcileError::Report(_)))
@@ -43,19 +42,41 @@ pub(super) async fn check<K: CachedKind + Tracked>(
         && context.manages(network.as_deref())
         && let Some(failing) = with_failure(object, error, deadline, Timestamp::now())
     {
-        // If this write fails too, the next retry repeats it.
-        let written = tokio::time::timeout(WRITE_TIMEOUT, context.write_status(&failing)).await;
-        if matches!(written, Ok(Ok(()))) {
-            for event in condition_events(object.view().conditions, failing.view().conditions) {
-                context.recorder.emit(object.object_ref(&()), event);
-            }
-        }
+        write(context, object, &failing).await;
     }
     again.min(deadline.check_interval())
 }
 
+/// Checks an object for which its controller has no more steps. Returns a requeue delay if it is being deleted.
+pub(super) async fn check_deletion<K: CachedKind + Tracked>(context: &Context, object: &K) -> Option<Duration> {
+    let network = network_of(context, object);
+    if object.meta().deletion_timestamp.is_none() || !context.manages(network.as_deref()) {
+        return None;
+    }
+    let deadline = Deadline::of(network.as_deref());
+    if let Some(waiting) = deletion::with_wait(&context.caches, object, deadline, Timestamp::now()) {
+        write(context, object, &waiting).await;
+    }
+    Some(deadline.check_interval())
+}
+
+fn network_of<K: CachedKind>(context: &Context, object: &K) -> Option<Arc<Network>> {
+    let key = (object.namespace().unwrap_or_default(), object.network().unwrap_or_default().to_owned());
+    context.caches.networks.last_watched(&key)
+}
+
+/// If the write fails, the next check repeats it.
+async fn write<K: CachedKind + Tracked>(context: &Context, old: &K, new: &K) {
+    let written = tokio::time::timeout(WRITE_TIMEOUT, context.write_status(new)).await;
+    if matches!(written, Ok(Ok(()))) {
+        for event in condition_events(old.view().conditions, new.view().conditions) {
+            context.recorder.emit(old.object_ref(&()), event);
+        }
+    }
+}
+
 /// The object with the failure in its status, if that is a change. `status.observedGeneration` is kept, because plans
-/// rely on it to tell whether the rest of the status is current.
+/// rely on it to determine whether the rest of the status is current.
 fn with_failure<K: CachedKind + Tracked>(
     object: &K,
     error: &ReconcileError,
@@ -71,11 +92,16 @@ fn with_failure<K: CachedKind + Tracked>(
     let wait = Wait::new(condition::RECONCILING, Reason::new(Code::ReconcileFailed, error.to_string()));
     let mut waits = deadline.enforce(&mut conditions, old.waits, [wait]);
     waits.extend(old.waits.iter().filter(|other| other.condition != condition::RECONCILING).cloned());
-    let conditions = conditions.finish();
+    amended(object, conditions, waits)
+}
+
+/// The object with these conditions and waits, if that is a change.
+pub(super) fn amended<K: Clone + Tracked>(object: &K, conditions: Conditions<'_>, waits: Vec<WaitStatus>) -> Option<K> {
+    let (old, conditions) = (object.view(), conditions.finish());
     (conditions != old.conditions || waits != old.waits).then(|| {
-        let mut failing = object.clone();
-        failing.record(conditions, waits);
-        failing
+        let mut changed = object.clone();
+        changed.record(conditions, waits);
+        changed
     })
 }
 

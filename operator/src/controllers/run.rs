@@ -213,7 +213,8 @@ where
     let outcome = if result.is_ok() { "ok" } else { "failed" };
     context.metrics.reconciliations.with_label_values(&[kind, outcome]).inc();
     let again = match &result {
-        Ok(action) => action.again?,
+        Ok(Action { again: Some(again) }) => *again,
+        Ok(Action { again: None }) => return Box::pin(overdue::check_deletion(context, &*object)).await,
         Err(error) => {
             let name = format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any());
             tracing::warn!(kind, object = %name, %error, "reconciliation failed");

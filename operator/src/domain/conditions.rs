@@ -137,6 +137,11 @@ impl<'a> Conditions<'a> {
             (None, None) => (ConditionStatus::from(!ready), *reason),
         };
         self.set(condition::RECONCILING, condition_status, reconciling);
+        self.clear_stalled();
+    }
+
+    /// Sets `Stalled` to false.
+    pub fn clear_stalled(&mut self) {
         let not_stalled = Reason::new(Code::NotStalled, "no manual action is required");
         self.set(condition::STALLED, ConditionStatus::False, &not_stalled);
     }

@@ -135,13 +135,13 @@ pub(super) async fn observe(
     Ok(parts)
 }
 
-fn backup_nodes<'a>(network: &Network, observed: &'a Observed) -> impl Iterator<Item = &'a BizraNode> {
+pub(super) fn backup_nodes<'a>(network: &Network, observed: &'a Observed) -> impl Iterator<Item = &'a BizraNode> {
     let pool = names::backup(&network.name_any());
     observed.nodes.iter().filter(move |node| pod::label(&node.metadata, labels::POOL) == Some(&pool))
 }
 
 /// The most advanced report of the backup nodes. There are two while one is being replaced.
-fn reported<'a>(network: &Network, observed: &'a Observed) -> Option<&'a v1::BackupStatus> {
+pub(super) fn reported<'a>(network: &Network, observed: &'a Observed) -> Option<&'a v1::BackupStatus> {
     let report = |node: &BizraNode| observed.statuses.get(&node.name_any())?.status()?.backup.as_ref();
     backup_nodes(network, observed).filter_map(report).max_by_key(|backup| backup.height)
 }

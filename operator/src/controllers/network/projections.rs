@@ -83,15 +83,16 @@ pub(super) fn with_previous_genesis(observed: &Observed) -> Option<&Pod> {
 /// Why a projection does not write, according to the scheduler, its kubelet, its termination message or itself.
 fn failure(observed: &Observed, projection: &str) -> Option<String> {
     let is_own = |pod: &&Pod| pod::label(&pod.metadata, labels::COMPONENT) == Some(projection);
-    observed.projection_pods.iter().filter(is_own).find_map(|pod| {
-        let status = pod.status.as_ref()?;
-        let unscheduled = status.conditions.iter().flatten().find(|one| one.reason.as_deref() == Some("Unschedulable"));
-        let container = || status.container_statuses.iter().flatten().find_map(container_failure);
-        unscheduled
-            .and_then(|condition| condition.message.clone())
-            .or_else(container)
-            .or_else(|| observed.store_errors.get(&pod.name_any()).cloned())
-    })
+    let mut pods = observed.projection_pods.iter().filter(is_own);
+    pods.find_map(|pod| pod_failure(pod).or_else(|| observed.store_errors.get(&pod.name_any()).cloned()))
+}
+
+/// Why a Deployment's pod does not run, according to the scheduler, its kubelet or its termination message.
+pub(super) fn pod_failure(pod: &Pod) -> Option<String> {
+    let status = pod.status.as_ref()?;
+    let unscheduled = status.conditions.iter().flatten().find(|one| one.reason.as_deref() == Some("Unschedulable"));
+    let container = || status.container_statuses.iter().flatten().find_map(container_failure);
+    unscheduled.and_then(|condition| condition.message.clone()).or_else(container)
 }
 
 fn container_failure(container: &ContainerStatus) -> Option<String> {

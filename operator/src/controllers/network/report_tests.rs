@@ -227,6 +227,62 @@ fn a_gateway_that_never_starts_stalls_a_network_unless_it_is_paused() {
     assert_eq!(stalled_at(network, in_sync(), &Progress::Current, &[0, 10]), ["False/NotStalled"; 2]);
 }
 
+/// The `Stalled` condition after ten minutes that end with this change.
+fn stall_after(mut network: Network, mut observed: Observed, change: impl FnOnce(&mut Observed)) -> Reason {
+    let mut plan = plan(&network, &observed, &default_image()).unwrap();
+    if let Some(roll) = &mut plan.roll {
+        roll.progress = Progress::Current;
+    }
+    network.status = Some(status(&network, &observed, &plan, None));
+    observed.now += std::time::Duration::from_mins(10);
+    change(&mut observed);
+    Reason::from(find(&status(&network, &observed, &plan, None).conditions, condition::STALLED).unwrap())
+}
+
+#[test]
+fn a_stalled_gateway_names_the_failure_of_its_pod() {
+    let mut network = network("demo-1");
+    network.spec.gateway = Some(serde_json::from_value(json!({})).unwrap());
+    let pending = json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no host"});
+    let pod = serde_json::from_value(json!({"metadata": {"name": "g"}, "status": {"conditions": [pending]}})).unwrap();
+    let stall = stall_after(network, in_sync(), |observed| observed.gateway_pods.push(pod));
+    assert!(stall.message.ends_with("pod g: no host"), "{stall:?}");
+}
+
+#[test]
+fn peering_stalls_unless_addresses_are_being_assigned() {
+    let mut network = network("demo-1");
+    network.spec.peering = Some(serde_json::from_value(json!({})).unwrap());
+    assert_eq!(stall_after(network.clone(), in_sync(), |_| {}).code, Code::AddressNotAssigned);
+    let stall = stall_after(network, in_sync(), |observed| {
+        observed.nodes[0].status.as_mut().unwrap().peering_address = Some("192.0.2.1:9000".to_owned());
+    });
+    assert_eq!(stall.code, Code::NotStalled);
+}
+
+#[test]
+fn a_lagging_backup_stalls_unless_it_is_uploading() {
+    use bizra_proto::v1::{BackupStatus, NodeStatus};
+
+    use crate::probe::ReportedStatus;
+
+    let set_height = |observed: &mut Observed, height| {
+        let polled = NodeStatus { backup: Some(BackupStatus { height, ..Default::default() }), ..Default::default() };
+        observed.statuses.insert(node(9).name_any(), ReportedStatus::Status(Box::new(polled)));
+    };
+    for (before, after, expected) in [(7, 7, Code::BackupLagging), (7, 8, Code::NotStalled), (0, 0, Code::NotStalled)] {
+        let (mut network, mut observed) = (network("demo-1"), in_sync());
+        network.spec.template.backup = Some(serde_json::from_value(json!({"url": "s3://ledger/prod"})).unwrap());
+        let mut writer = node_with_status(9, "True", "InSync", 0);
+        writer.metadata.owner_references = None;
+        writer.labels_mut().insert(labels::POOL.to_owned(), names::backup("demo"));
+        writer.status.as_mut().unwrap().power = Some("0".to_owned());
+        observed.nodes.push(writer);
+        set_height(&mut observed, before);
+        assert_eq!(stall_after(network, observed, |observed| set_height(observed, after)).code, expected);
+    }
+}
+
 #[test]
 fn the_deadline_of_a_rollout_starts_after_the_soak() {
     let (mut network, mut observed) = (network("demo-1"), in_sync());

@@ -1,9 +1,12 @@
 //! Defines what a network waits for, and what counts as progress. Performs no I/O.
 
+use bizra_proto::v1::BackupFault;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
-use super::{authorities::Stage, canary, observe::Observed, plan::Plan, report::Validator};
+use super::{
+    authorities::Stage, backup, canary, observe::Observed, plan::Plan, projections::pod_failure, report::Validator,
+};
 use crate::{
     api::{BizraNode, Code, Network, condition},
     controllers::signed,
@@ -41,9 +44,11 @@ pub(super) fn open<'a>(
     waits.extend(unmet(condition::UP_TO_DATE).map(|cause| rollout(network, observed, cause).on(children)));
     let fault = conditions.reason_if(condition::DEGRADED, ConditionStatus::True);
     waits.extend(fault.map(|cause| Wait::new(condition::DEGRADED, cause).measure(node_progress(observed))));
+    waits.extend(unmet(condition::PEERING_READY).map(|cause| peering(observed, cause)));
     waits.extend(gateway(network, observed, unconfirmed(condition::GATEWAY_READY)));
     waits.extend(unconfirmed(condition::PROJECTIONS_READY).map(|cause| projections(observed, cause)));
     waits.extend(unmet(condition::CERTIFICATES_CURRENT).map(|cause| certificates(plan, cause)));
+    waits.extend(unmet(condition::BACKUP_CURRENT).map(|cause| upload(network, observed, cause)));
     // A chain that predates policies differs from the default spec, although no change was requested.
     if let Some(cause) = unmet(condition::POLICY_APPLIED).filter(|cause| cause.code != Code::ProtocolTooOld) {
         let heights = observed.statuses.values().filter_map(|reported| Some(reported.status()?.finalized_height));
@@ -81,9 +86,11 @@ fn gateway(network: &Network, observed: &Observed, unavailable: Option<Reason>) 
         let why = workload::rejection(live).unwrap_or("its new pods are not available yet");
         Some(Reason::new(Code::RollingUpdate, format!("Deployment {} has outdated pods: {why}", live.name_any())))
     })?;
+    let mut pods = observed.gateway_pods.iter();
+    let failure = pods.find_map(|pod| Some(format!("; pod {}: {}", pod.name_any(), pod_failure(pod)?)));
     // Kubernetes reports a missing Secret only in an Event.
     let secret = spec.tls.as_ref().map(|tls| format!("; the gateway needs Secret {} to start", tls.secret.name));
-    let cause = Reason { code, message: format!("{message}{}", secret.unwrap_or_default()) };
+    let cause = Reason { code, message: format!("{message}{}", failure.or(secret).unwrap_or_default()) };
     Some(Wait::new(condition::GATEWAY_READY, cause).remaining(updating.map(|(_, outdated)| outdated)))
 }
 
@@ -99,6 +106,24 @@ fn projections(observed: &Observed, cause: Reason) -> Wait<'static> {
         _ => None,
     };
     Wait::new(condition::PROJECTIONS_READY, cause).measure(progress)
+}
+
+fn peering(observed: &Observed, cause: Reason) -> Wait<'static> {
+    let addresses = observed.nodes.iter().filter_map(|node| node.status.as_ref()?.peering_address.as_ref());
+    Wait::new(condition::PEERING_READY, cause).measure(i64::try_from(addresses.count()).ok())
+}
+
+fn upload<'a>(network: &Network, observed: &'a Observed, cause: Reason) -> Wait<'a> {
+    let nodes: Vec<StatusView<'a>> = backup::backup_nodes(network, observed).map(BizraNode::view).collect();
+    // More blocks do not supply a missing seed.
+    let reported = backup::reported(network, observed).filter(|_| cause.code != Code::OwnerSeedNotBackedUp);
+    // The node reports no height until its first upload ends, which can be a large snapshot.
+    let is_first_upload = nodes.iter().any(|node| node.ready_since().is_some())
+        && reported.is_some_and(|status| status.height == 0 && status.fault() == BackupFault::Unspecified);
+    Wait::new(condition::BACKUP_CURRENT, cause)
+        .on(nodes)
+        .measure(reported.map(|status| signed(status.height)))
+        .measure(is_first_upload.then_some(observed.now.as_second()))
 }
 
 fn certificates(plan: &Plan, cause: Reason) -> Wait<'static> {

@@ -89,6 +89,10 @@ pub async fn reconcile(validator: Arc<Validator>, context: Arc<Context>) -> Resu
         observed = observe::observe(&context, Source::Live, &validator).await?;
         plan = plan::plan(&validator, &observed);
     }
+    if validator.metadata.deletion_timestamp.is_some() && !plan::has_finalizer(&validator) && plan.step.is_none() {
+        // Only the finalizers of other controllers remain.
+        return Ok(Action::await_change());
+    }
     if plan.needs_key(&validator, &observed) && observed.owner.is_none() {
         observed.owner = Some(observe::owner(&context, &validator, observed.network.as_ref()).await?);
         plan = plan::plan(&validator, &observed);

@@ -31,7 +31,7 @@ pub(super) fn readiness<'a>(validator: &Validator, observed: &'a Observed, cause
     Some(wait)
 }
 
-/// True if the wait ends by itself as the chain advances.
+/// True if new blocks are sufficient to end the wait.
 fn needs_only_blocks(validator: &Validator, observed: &Observed, view: &OwnerView, cause: &Reason) -> bool {
     match cause.code {
         Code::Queued | Code::Approving | Code::Unbonding => true,
@@ -40,10 +40,7 @@ fn needs_only_blocks(validator: &Validator, observed: &Observed, view: &OwnerVie
             member.is_none() || view.set.members.len() > MEMBERS_MIN
         }
         // The rotation is finalized, and takes effect with a later epoch.
-        Code::ReplacingNode => {
-            let registered = hex::encode(&view.validator.consensus_key);
-            observed.reported.status().is_some_and(|polled| polled.public_key == registered)
-        }
+        Code::ReplacingNode => replacement::is_key_registered(observed),
         // A transaction with revoked keys must expire.
         _ => {
             let pending = validator.status.as_ref().and_then(|status| status.transaction.as_ref());
