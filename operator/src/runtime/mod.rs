@@ -11,6 +11,7 @@ mod follow;
 mod holders;
 mod lease;
 pub(crate) mod queue;
+mod quota;
 mod read;
 pub(crate) mod workers;
 mod write;

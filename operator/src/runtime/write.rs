@@ -3,10 +3,17 @@
 
 use std::fmt::Debug;
 
-use k8s_openapi::{api::core::v1::Pod, apimachinery::pkg::apis::meta::v1::OwnerReference, serde::de::DeserializeOwned};
+use k8s_openapi::{
+    api::core::v1::{Pod, ResourceQuota},
+    apimachinery::pkg::apis::meta::v1::OwnerReference,
+    serde::de::DeserializeOwned,
+};
 use kube::{
     Api, Client, Resource, ResourceExt,
-    api::{ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions, PropagationPolicy},
+    api::{
+        ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams, Preconditions,
+        PropagationPolicy,
+    },
     core::Status,
 };
 use serde::Serialize;
@@ -15,6 +22,7 @@ use serde_json::{Value, json};
 use super::{
     cache::{ObjectKey, PendingWrite},
     compare::covers,
+    quota,
 };
 use crate::{
     planted::{self, Bug},
@@ -374,12 +382,27 @@ pub async fn execute(client: &Client, write: &Write) -> Result<Done, WriteError>
 /// Checks with a dry run that the API server would accept this pod once the existing pod with its name is gone.
 pub async fn check_replacement(client: &Client, pod: &Pod) -> Result<(), WriteError> {
     let pods: Api<Pod> = Api::namespaced(client.clone(), &pod.namespace().unwrap_or_default());
-    match pods.create(&PostParams { dry_run: true, ..PostParams::default() }, pod).await {
-        // The name is checked after validation and admission. Quotas are the last step of admission, and they still
-        // count the existing pod. Only the message tells a quota from a policy; if it changes, the pod is kept.
-        Err(kube::Error::Api(status)) if status.code == 409 || status.message.contains("exceeded quota") => Ok(()),
-        result => result.map(drop).map_err(WriteError::Replacement),
-    }
+    let Err(error) = pods.create(&PostParams { dry_run: true, ..PostParams::default() }, pod).await else {
+        return Ok(());
+    };
+    let is_accepted = match &error {
+        // The name is checked after validation and admission.
+        kube::Error::Api(status) if status.code == 409 => true,
+        kube::Error::Api(status) if status.code == 403 => {
+            let fits = Box::pin(fits_quotas(client, pod, &status.message)).await;
+            fits.inspect_err(|error| tracing::warn!(%error, "the pod is kept: cannot check the quotas")).unwrap_or(false)
+        }
+        _ => false,
+    };
+    if is_accepted { Ok(()) } else { Err(WriteError::Replacement(error)) }
+}
+
+/// True if the pod was rejected only because a quota still counts the existing pod, whose resources are not cached.
+async fn fits_quotas(client: &Client, pod: &Pod, rejection: &str) -> Result<bool, kube::Error> {
+    let namespace = pod.namespace().unwrap_or_default();
+    let quotas = Api::<ResourceQuota>::namespaced(client.clone(), &namespace).list(&ListParams::default()).await?;
+    let existing = Api::<Pod>::namespaced(client.clone(), &namespace).get(&pod.name_any()).await?;
+    Ok(quota::admits_replacement(&quotas.items, rejection, &existing, pod))
 }
 
 /// The API server's reason for a rejection. The causes name the disruption budget.
