@@ -148,6 +148,16 @@ pub fn is_closed(service: &Service) -> bool {
     selected(service, labels::CLOSED).is_some()
 }
 
+/// True if the client Service may admit external addresses that the spec excludes. Ranges are compared as text.
+pub fn is_wider_than_spec(network: &Network, live: &Service) -> bool {
+    let Some(spec) = &live.spec else { return false };
+    let wanted = &network.spec.service.load_balancer_source_ranges;
+    let ranges = spec.load_balancer_source_ranges.as_deref().unwrap_or_default();
+    let is_within = wanted.is_empty() || (!ranges.is_empty() && ranges.iter().all(|range| wanted.contains(range)));
+    matches!(spec.type_.as_deref(), Some("LoadBalancer" | "NodePort"))
+        && (network.spec.service.type_ == ServiceType::ClusterIP || !is_within)
+}
+
 /// Makes a desired Service select no pod.
 pub fn close(service: &mut Service) {
     let selector = service.spec.get_or_insert_default().selector.get_or_insert_default();

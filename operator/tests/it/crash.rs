@@ -24,6 +24,8 @@ pub(crate) struct WriteLog {
     pub writes: AtomicUsize,
     /// The method and path of each write, for assertion messages.
     pub written: Mutex<Vec<String>>,
+    /// The path of each request, including reads.
+    pub paths: Mutex<Vec<String>>,
     limit: Option<usize>,
     /// True once the limit is reached. All later requests fail.
     pub crashed: AtomicBool,
@@ -60,6 +62,7 @@ impl Service<Request<Body>> for Counted {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
+        self.ledger.paths.lock().unwrap().push(request.uri().path().to_owned());
         let ledger = Arc::clone(&self.ledger);
         let dead = || -> BoxError { std::io::Error::from(std::io::ErrorKind::ConnectionReset).into() };
         if ledger.crashed.load(Ordering::SeqCst) {

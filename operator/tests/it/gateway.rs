@@ -153,3 +153,37 @@ async fn authentication_takes_the_service_off_the_nodes_even_if_its_update_is_re
     wait_for_service(&scenario, "bizra-gateway").await;
     scenario.wait_for_condition("demo", condition::GATEWAY_READY, "False", None).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rejected_change_of_source_ranges_closes_the_service_only_if_it_excludes_clients() {
+    let scenario = Scenario::new("source-ranges").await;
+    let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
+    let _operator = scenario.operator();
+    let service = json!({"type": "LoadBalancer", "loadBalancerSourceRanges": ["192.0.2.0/24"]});
+    scenario.create_network("demo", json!({"chainId": "demo-1", "service": service})).await;
+    scenario.wait_for_condition("demo", condition::READY, "True", None).await;
+
+    let ranges = |ranges: &[&str]| json!({"service": {"loadBalancerSourceRanges": ranges}});
+    change(&scenario, ranges(&["192.0.2.0/24", "203.0.113.0/99"])).await;
+    scenario.wait_for_condition("demo", condition::STALLED, "True", Some("WriteRefused")).await;
+    assert_eq!(behind_the_service(&scenario).await, "bizra-node");
+    change(&scenario, ranges(&["203.0.113.0/99"])).await;
+    wait_for_service(&scenario, "closed").await;
+    change(&scenario, ranges(&["203.0.113.0/24"])).await;
+    wait_for_service(&scenario, "bizra-node").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn gateway_objects_that_the_spec_does_not_need_are_never_requested() {
+    let scenario = Scenario::new("gateway-reads").await;
+    let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
+    let (client, ledger) = counting(cluster().operator());
+    let _operator = scenario.operator_with(client);
+    let gateway = json!({"rateLimit": {"redisAddress": "redis.example:6379"}});
+    scenario.create_network("demo", json!({"chainId": "demo-1", "gateway": gateway})).await;
+    scenario.wait_for_condition("demo", condition::READY, "True", None).await;
+
+    let count = |end: &str| ledger.paths.lock().unwrap().iter().filter(|path| path.ends_with(end)).count();
+    assert!(count("/demo-ratelimit") > 0);
+    assert_eq!((count("/demo-redis"), count("/horizontalpodautoscalers/demo-gateway")), (0, 0));
+}

@@ -45,7 +45,8 @@ pub(super) async fn act(
 /// Executes the steps in order, and stops at the first write that fails or loses a race. Two failures must not block
 /// repairs or certificate renewal:
 ///
-/// - A rejected write to a Service, or to part of a gateway or a backup, is skipped.
+/// - A rejected write to a Service, or to part of a gateway or a backup, is skipped. The client Service is closed if
+///   that write would have excluded clients.
 /// - If a network policy cannot be written, no Deployment is applied. The client Service is closed if it needs that policy.
 async fn execute(context: &Context, network: &Network, observed: &Observed, plan: &Plan) -> Result<(), ReconcileError> {
     let now = u64::try_from(Timestamp::now().as_second()).unwrap_or(0);
@@ -75,6 +76,10 @@ async fn execute(context: &Context, network: &Network, observed: &Observed, plan
         if applies && is_unprotected {
             continue;
         }
+        // Even a write that seems to fail may change the CAs.
+        if target.kind() == "Secret" {
+            context.cache_sole_authority(network, None);
+        }
         match context.write(&write).await {
             Ok(WriteOutcome::Written) => emit(context, network, event),
             Ok(WriteOutcome::Superseded | WriteOutcome::Refused(_)) => break,
@@ -89,6 +94,12 @@ async fn execute(context: &Context, network: &Network, observed: &Observed, plan
             }
             Err(error) if error.is_refusal() && is_optional(&write) => {
                 refused.get_or_insert(error);
+                if target.kind() == "Service"
+                    && target.name() == api_service
+                    && observed.api_service.as_ref().is_some_and(|live| service::is_wider_than_spec(network, live))
+                {
+                    close_service(context, network, observed).await;
+                }
             }
             Err(error) => return Err(error.into()),
         }
@@ -96,12 +107,12 @@ async fn execute(context: &Context, network: &Network, observed: &Observed, plan
     refused.map_or(Ok(()), |error| Err(error.into()))
 }
 
-/// A failure is only logged: the status reports the policy's error, which also causes a retry.
+/// A failure is only logged: the status reports the rejected write, which also causes a retry.
 async fn close_service(context: &Context, network: &Network, observed: &Observed) {
     if let Some(write) = service::closure(network, observed.api_service.as_ref())
         && let Err(error) = context.write(&write).await
     {
-        tracing::warn!(%error, "the client Service stays open without its network policy; retrying");
+        tracing::warn!(%error, "the client Service stays open to clients that the spec excludes; retrying");
     }
 }
 

@@ -18,7 +18,7 @@ use kube::ResourceExt as _;
 
 use super::{authorities::StoredAuthority, canary, ceremony::wanted_names, owners, validator_names};
 use crate::{
-    api::{BizraNode, Network, ServiceBackends, Validator},
+    api::{BizraNode, Network, NetworkPolicyMode, ServiceBackends, Validator},
     chain::{ResumePoint, Validators},
     controllers::{
         Context, ReconcileError, caches,
@@ -171,7 +171,7 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
     let (authorities, unreadable_authority) = authorities(context, source, network).await?;
     let one = (context, source, namespace.as_str());
     let genesis = single(one, &names::genesis(&name), "the genesis").await?;
-    let has_clients_policy = network.spec.service.backends == ServiceBackends::FullNodes;
+    let has_clients_policy = is_isolated(network) && network.spec.service.backends == ServiceBackends::FullNodes;
     // Gateways and projections hold no irreplaceable data, so cached reads suffice.
     let cached = (context, Source::Cache, namespace.as_str());
     let projections = projections(cached, network).await;
@@ -208,7 +208,7 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
         nodes_service: single(one, &names::nodes_service(&name), "the Services").await?,
         api_service: single(one, &names::api_service(&name), "the Services").await?,
         budget: single(one, &names::disruption_budget(&name), "the disruption budget").await?,
-        policy: single(one, &names::network_policy(&name), "the network policy").await?,
+        policy: wanted(one, &names::network_policy(&name), "the network policy", is_isolated(network)).await?,
         clients_policy: wanted(one, &names::clients_policy(&name), "the network policy", has_clients_policy).await?,
         gateway: gateway(cached, network).await.map_err(|error| error.to_string()),
         projections: projections.map_err(|error| error.to_string()),
@@ -257,11 +257,15 @@ async fn authorities(
             }
         }
     }
-    // Do not cache the result of a live read: the writes that follow may change the CAs.
-    if let (Source::Cache, [sole], None) = (source, authorities.as_slice(), &unreadable) {
+    if let ([sole], None) = (authorities.as_slice(), &unreadable) {
         context.cache_sole_authority(network, Some(sole.clone()));
     }
     Ok((authorities, unreadable))
+}
+
+/// True if the spec asks for network policies.
+pub(super) fn is_isolated(network: &Network) -> bool {
+    network.spec.network_policy.mode == NetworkPolicyMode::DefaultDeny
 }
 
 /// Reads an optional object. A cache miss is confirmed with a live read only if the object should exist.
@@ -279,18 +283,22 @@ async fn wanted<K: caches::CachedKind>(
 
 async fn gateway(one: (&Context, Source, &str), network: &Network) -> Result<gateway::Parts, ReconcileError> {
     let name = network.name_any();
-    let roles = Role::ALL.map(|role| role.name(&name));
-    let [gateway, limits, redis] = roles.each_ref();
-    let services = [&names::backends_service(&name), limits, redis];
-    let is_wanted = network.spec.gateway.is_some();
-    Ok(gateway::Parts {
-        config_maps: several(one, &[gateway], is_wanted).await?,
-        services: several(one, &services, is_wanted).await?,
-        policies: several(one, &[gateway, limits, redis], is_wanted).await?,
-        budgets: several(one, &[gateway], is_wanted).await?,
-        deployments: several(one, &[gateway, limits, redis], is_wanted).await?,
-        autoscalers: several(one, &[gateway], is_wanted).await?,
-    })
+    let (envoy, spec) = (names::gateway(&name), network.spec.gateway.as_ref());
+    let mut parts = gateway::Parts {
+        config_maps: several(one, &[&envoy], spec.is_some()).await?,
+        budgets: several(one, &[&envoy], spec.is_some()).await?,
+        autoscalers: several(one, &[&envoy], spec.is_some_and(gateway::is_autoscaled)).await?,
+        ..gateway::Parts::default()
+    };
+    for role in Role::ALL {
+        let is_wanted = spec.is_some_and(|spec| gateway::roles(spec).contains(&role));
+        let own = role.name(&name);
+        let service = if role == Role::Gateway { names::backends_service(&name) } else { own.clone() };
+        parts.services.extend(several::<Service>(one, &[&service], is_wanted).await?);
+        parts.policies.extend(several::<NetworkPolicy>(one, &[&own], is_wanted && is_isolated(network)).await?);
+        parts.deployments.extend(several::<Deployment>(one, &[&own], is_wanted).await?);
+    }
+    Ok(parts)
 }
 
 async fn projections(one: (&Context, Source, &str), network: &Network) -> Result<projection::Parts, ReconcileError> {
@@ -306,7 +314,7 @@ async fn projections(one: (&Context, Source, &str), network: &Network) -> Result
     let (nodes, history, policy) = (names::full_nodes(&name), names::history(&name), names::projections(&name));
     Ok(projection::Parts {
         services: several(one, &[&nodes, &history], !wanted.is_empty()).await?,
-        policies: several(one, &[&nodes, &policy], !wanted.is_empty()).await?,
+        policies: several(one, &[&nodes, &policy], !wanted.is_empty() && is_isolated(network)).await?,
         deployments,
     })
 }

@@ -101,7 +101,13 @@ pub fn policies(network: &Network, name: &str, namespace: &str, platform: Platfo
     surroundings::policies(&Owner { network, name, namespace, platform }, gateway, roles(gateway))
 }
 
-fn roles(gateway: &GatewaySpec) -> &'static [Role] {
+/// True if the gateway has an autoscaler.
+pub fn is_autoscaled(gateway: &GatewaySpec) -> bool {
+    gateway.max_replicas.is_some_and(|most| most > gateway.replicas)
+}
+
+/// The workloads that the gateway needs.
+pub fn roles(gateway: &GatewaySpec) -> &'static [Role] {
     if gateway.rate_limit.redis_address.is_some() { &[Role::Gateway, Role::RateLimit] } else { &Role::ALL }
 }
 

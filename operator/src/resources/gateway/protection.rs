@@ -1,15 +1,16 @@
-//! Tracks whether every gateway pod has the protections of the spec: TLS and authentication.
+//! Tracks whether every gateway pod has the protections of the spec: TLS, and authentication by the spec's issuer.
 //!
 //! A rolling update keeps the old pods for as long as the new ones cannot start. An update that adds a protection
 //! therefore stops all old pods at once, which also ends their connections.
 
 use k8s_openapi::{api::apps::v1::Deployment, apimachinery::pkg::util::intstr::IntOrString};
 use kube::{ResourceExt as _, api::ObjectMeta};
+use serde_json::json;
 
 use super::{Parts, envoy, workloads};
 use crate::{
     api::Network,
-    resources::{labels, names, pod},
+    resources::{labels, names, pod, short_hash},
     runtime::named,
 };
 
@@ -18,10 +19,14 @@ const AUTHENTICATION: &str = "authentication";
 /// `maxUnavailable` of an update that adds a protection.
 const ALL_PODS: &str = "100%";
 
-fn required(network: &Network) -> Vec<&'static str> {
+fn issuer(network: &Network) -> Option<&str> {
+    Some(network.spec.gateway.as_ref()?.authentication.as_ref()?.issuer.as_str())
+}
+
+fn required(network: &Network) -> Vec<String> {
     let Some(gateway) = &network.spec.gateway else { return Vec::new() };
-    let all = [gateway.tls.is_some().then_some(TLS), gateway.authentication.is_some().then_some(AUTHENTICATION)];
-    all.into_iter().flatten().collect()
+    let authentication = issuer(network).map(|issuer| format!("{AUTHENTICATION}={}", short_hash(issuer.as_bytes())));
+    [gateway.tls.is_some().then(|| TLS.to_owned()), authentication].into_iter().flatten().collect()
 }
 
 /// True if the spec asks for TLS or authentication.
@@ -44,13 +49,13 @@ pub fn is_recorded(network: &Network, object: &ObjectMeta) -> bool {
 fn is_configured(network: &Network, deployment: &Deployment, live: &Parts) -> bool {
     let Some(config) = named(&live.config_maps, &deployment.name_any()) else { return false };
     let (Some(files), Some(template)) = (&config.data, &deployment.spec.template.metadata) else { return false };
+    let provider = format!("\"issuer\": {}", json!(issuer(network)));
     let has = |protection: &str| match protection {
         TLS => files.contains_key(envoy::TLS_FILE),
-        // This is the filter's type. Its name also appears in the log format of every gateway.
-        _ => files.get(envoy::FILE).is_some_and(|file| file.contains(".JwtAuthentication")),
+        _ => files.get(envoy::FILE).is_some_and(|file| file.contains(&provider)),
     };
     pod::annotation(template, labels::REVISION) == Some(workloads::revision(config).as_str())
-        && required(network).into_iter().all(has)
+        && required(network).iter().map(String::as_str).all(has)
 }
 
 /// True until an update that adds a protection has stopped the old pods and a new one is available. A Service without

@@ -274,7 +274,7 @@ fn redis(gateway: &GatewaySpec) -> Container {
 }
 
 pub(super) fn autoscaler(owner: &Owner<'_>, gateway: &GatewaySpec) -> Option<HorizontalPodAutoscaler> {
-    let most = gateway.max_replicas.filter(|most| *most > gateway.replicas)?;
+    let most = gateway.max_replicas.filter(|_| super::is_autoscaled(gateway))?;
     let name = Role::Gateway.name(owner.name);
     Some(HorizontalPodAutoscaler {
         metadata: owner.metadata(name.clone()),

@@ -8,12 +8,11 @@ use kube::ResourceExt as _;
 
 use super::Planner;
 use crate::{
-    api::NetworkPolicyMode,
     controllers::{
         ReconcileError,
         network::{
             adoption,
-            observe::{Observed, available},
+            observe::{Observed, available, is_isolated},
         },
     },
     domain::ownership::{Ownership, ownership},
@@ -36,7 +35,7 @@ pub(in crate::controllers::network) fn serving(observed: &Observed, network: &st
 
 impl Planner<'_> {
     pub(super) fn is_isolated(&self) -> bool {
-        self.network.spec.network_policy.mode == NetworkPolicyMode::DefaultDeny
+        is_isolated(self.network)
     }
 
     /// Keeps protecting a network whose other steps are on hold. A network that has not started gets no objects.

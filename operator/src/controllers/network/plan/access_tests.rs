@@ -119,6 +119,18 @@ fn the_service_is_closed_until_no_gateway_pod_lacks_an_added_protection() {
 }
 
 #[test]
+fn gateway_pods_stop_at_once_only_if_they_trust_another_issuer() {
+    let [_, before] = protected();
+    for (issuer, expected) in [("https://id", "bizra-gateway"), ("https://other", "none")] {
+        let mut observed = running(&before);
+        let authentication = json!({"issuer": issuer, "audiences": ["bizra", "more"], "jwksUri": "https://id/keys"});
+        reconcile(&with_gateway(&json!({"authentication": authentication})), &mut observed);
+        assert_eq!(backends(&observed), expected);
+        assert_eq!(max_unavailable(&mut observed) == "100%", expected == "none");
+    }
+}
+
+#[test]
 fn a_protected_gateway_of_an_earlier_release_keeps_serving() {
     for network in protected() {
         let mut observed = running(&network);
