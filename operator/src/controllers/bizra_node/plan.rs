@@ -218,6 +218,8 @@ impl Planner<'_> {
         if let (Some(reason), Some(pod)) = (history::last_copy(self.node, self.observed), &self.observed.pod) {
             // The pod is never replaced, but it must learn of the new peer that is to copy its blocks.
             self.touch(pod);
+            // A repair that cannot proceed would keep the permit from other nodes.
+            self.plan.healing.repair.take_if(|repair| repair.action == RepairAction::NewVolume);
             self.plan.blocker = Some(Blocker::Stalled(reason));
             return Ok(());
         }
