@@ -199,6 +199,7 @@ pub(crate) fn network_observed() -> network::observe::Observed {
         clients_policy: None,
         gateway: Ok(crate::resources::gateway::Parts::default()),
         projections: Ok(crate::resources::projection::Parts::default()),
+        gateway_pods: Vec::new(),
         projection_pods: Vec::new(),
         backup: network::backup::Parts::default(),
         store_errors: std::collections::BTreeMap::new(),

@@ -51,9 +51,14 @@ impl Keeper {
         }
     }
 
-    /// True if this node currently serves every block from `oldest` on.
+    /// True if this node is in sync and has every block from `oldest` on.
+    pub fn has_from(&self, oldest: i64) -> bool {
+        self.is_synced == Some(true) && self.oldest <= oldest
+    }
+
+    /// True if this node serves every block from `oldest` on, from a volume that stays.
     pub fn serves_from(&self, oldest: i64) -> bool {
-        self.is_synced == Some(true) && !self.is_volume_deleted && self.oldest <= oldest
+        self.has_from(oldest) && !self.is_volume_deleted
     }
 
     /// True if both nodes get their settings from the same spec, so that a change reaches one after the other.

@@ -1,7 +1,7 @@
 //! Detects lost hosts from pods and PVCs. Reading `Node` objects would require a cluster-wide permission.
 //!
 //! The scheduler has no structured way to say why a pod is unschedulable. The host of its volume may be gone, cordoned
-//! or full, or the pod may fit nowhere. A replacement with a new volume tells these cases apart, so callers take no
+//! or full, or the pod may fit nowhere. A replacement with a new volume distinguishes these cases, so callers take no
 //! irreversible step until it [has run](has_run).
 
 use k8s_openapi::{

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::conditions::Reason;
 use crate::{
-    api::{BizraNode, Code, FailedRevision, ImageSpec, NodeTemplate, RolloutRecord},
+    api::{BizraNode, Code, FailedRevision, ImageSpec, NodeTemplate, PodMetadataSpec, RolloutRecord},
     planted::{self, Bug},
     resources::{labels, pod, revision},
     runtime::shorten,
@@ -43,6 +43,40 @@ pub fn good_template(record: &RolloutRecord) -> Option<NodeTemplate> {
     (is_good && !planted::is(Bug::GoodTemplateForgotten)).then_some(template)
 }
 
+/// The fields of a template that the scheduler reads. All fields are listed, so that a new one must be classified.
+fn placement(template: &NodeTemplate) -> impl PartialEq {
+    let NodeTemplate {
+        resources,
+        node_selector,
+        tolerations,
+        affinity,
+        host_spread,
+        topology_spread_constraints,
+        priority_class_name,
+        pod: PodMetadataSpec { labels, annotations: _ },
+        image: _,
+        protocol_version_limit: _,
+        image_pull_secrets: _,
+        storage: _,
+        retention: _,
+        archive: _,
+        backup: _,
+        restore: _,
+        log: _,
+        service_account_name: _,
+    } = template;
+    (
+        resources,
+        node_selector,
+        tolerations,
+        affinity,
+        host_spread,
+        topology_spread_constraints,
+        priority_class_name,
+        labels,
+    )
+}
+
 impl Rollout {
     /// Continues from a status. `nodes` hold the group's templates.
     pub fn resume<'a>(
@@ -51,8 +85,9 @@ impl Rollout {
         nodes: impl Iterator<Item = &'a BizraNode>,
     ) -> Result<Self, serde_json::Error> {
         let target = revision::of_template(&wanted)?;
-        let mut templates: BTreeMap<_, _> =
-            record.good_revision.clone().zip(good_template(record)).into_iter().collect();
+        let earlier = record.good_revision.clone().filter(|good| *good != target);
+        let mut templates = BTreeMap::new();
+        templates.extend(earlier.and_then(|good| Some((good, good_template(record)?))));
         for template in nodes.map(|node| &node.spec.template).filter(|template| **template != wanted) {
             templates.insert(revision::of_template(template)?, template.clone());
         }
@@ -133,16 +168,7 @@ impl Rollout {
     /// True if the scheduler treats this template, the given revision and the good one alike.
     pub fn keeps_placement(&self, template: &NodeTemplate, revision: &str) -> bool {
         let mut others = self.templates.get(revision).into_iter().chain(self.good_template());
-        others.all(|other| {
-            other.resources == template.resources
-                && other.node_selector == template.node_selector
-                && other.tolerations == template.tolerations
-                && other.affinity == template.affinity
-                && other.host_spread == template.host_spread
-                && other.topology_spread_constraints == template.topology_spread_constraints
-                && other.priority_class_name == template.priority_class_name
-                && other.pod.labels == template.pod.labels
-        })
+        others.all(|other| placement(other) == placement(template))
     }
 
     /// The template for a node that does not exist yet.

@@ -16,7 +16,7 @@ struct Limit<'a> {
 
 impl Limit<'_> {
     /// True if a rejection contains the quota's name, the resource and the limit, in any wording. No field of the
-    /// response tells a quota from Pod Security or a `LimitRange`.
+    /// response distinguishes a quota from Pod Security or a `LimitRange`.
     fn is_cited(&self, rejection: &str) -> bool {
         let is_separator = |letter: char| !letter.is_alphanumeric() && !"-._/".contains(letter);
         let words: Vec<&str> = rejection.split(is_separator).map(|word| word.trim_end_matches('.')).collect();
@@ -64,7 +64,7 @@ fn usage(pod: &Pod, desired: &Pod, resource: &str) -> u128 {
     own.filter_map(|container| amount(container, resource)).fold(0, u128::saturating_add)
 }
 
-/// True if a quota caused the rejection of `new`, and the quotas have room for it without `old`. Quotas are the last
+/// True if a quota caused the rejection of `new`, and the quotas admit it without `old`. Quotas are the last
 /// step of admission, so every policy has then accepted the pod.
 pub(super) fn admits_replacement(quotas: &[ResourceQuota], rejection: &str, old: &Pod, new: &Pod) -> bool {
     let all: Vec<Limit<'_>> = quotas.iter().flat_map(limits).collect();
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quota_is_told_from_a_policy_in_any_wording() {
+    fn a_quota_is_distinguished_from_a_policy_in_any_wording() {
         assert!(admits("only 5 pods are allowed by \"team\".", "5", "1"));
         for rejection in [
             "pods \"demo-v0\" is forbidden: violates PodSecurity",

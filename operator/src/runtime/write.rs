@@ -390,7 +390,8 @@ pub async fn check_replacement(client: &Client, pod: &Pod) -> Result<(), WriteEr
         kube::Error::Api(status) if status.code == 409 => true,
         kube::Error::Api(status) if status.code == 403 => {
             let fits = Box::pin(fits_quotas(client, pod, &status.message)).await;
-            fits.inspect_err(|error| tracing::warn!(%error, "the pod is kept: cannot check the quotas")).unwrap_or(false)
+            fits.inspect_err(|error| tracing::warn!(%error, "the pod is kept: cannot check the quotas"))
+                .unwrap_or(false)
         }
         _ => false,
     };

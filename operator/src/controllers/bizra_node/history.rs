@@ -91,14 +91,22 @@ pub(super) fn mark_deleted_volumes(keepers: &mut [Keeper], claims: &[PersistentV
     }
 }
 
-/// Why a full node's pod must stay although its PVC was deleted: Kubernetes keeps the volume only while the pod exists.
+/// Why a node's pod must stay although its PVC was deleted: Kubernetes keeps the volume only while the pod exists.
 pub(super) fn last_copy(node: &BizraNode, observed: &Observed) -> Option<Reason> {
     observed.claim.as_ref()?.metadata.deletion_timestamp.as_ref()?;
     observed.pod.as_ref().filter(|pod| pod.metadata.deletion_timestamp.is_none())?;
     let Keeper { name, oldest, height, .. } = own(node, observed);
     let has_blocks = height > 0 || observed.reported.status().is_some_and(|polled| polled.finalized_height > 0);
-    let keeps = has_blocks && observed.is_full_node(node) && retention(node, observed).is_none();
-    (keeps && !observed.keepers.iter().any(|other| other.serves_from(oldest))).then(|| {
+    let is_validator = !observed.is_full_node(node);
+    // A validator whose key cannot be rotated keeps its pod anyway. In a consortium, other members have copies.
+    let is_exempt = is_validator
+        && (!super::heal::may_have_new_keys(node, observed) || super::peering::spec_of(node, observed).is_some());
+    let keeps = has_blocks && !is_exempt && retention(node, observed).is_none();
+    // The permit releases validators' volumes one at a time, so only the last of them has to stay.
+    let is_copy = |other: &Keeper| {
+        if is_validator && other.is_validator { other.has_from(oldest) } else { other.serves_from(oldest) }
+    };
+    (keeps && !observed.keepers.iter().any(is_copy)).then(|| {
         let message = format!(
             "PVC {} was deleted, and no other node keeps the history from block {oldest}, which is lost when the pod terminates; add an archive node to copy it, or discard it with `kubectl delete pod {name}`",
             names::claim(&name)

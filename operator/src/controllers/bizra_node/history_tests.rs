@@ -174,6 +174,18 @@ fn an_archive_that_joined_from_a_snapshot_is_reported_while_the_first_blocks_exi
 }
 
 #[test]
+fn a_validators_deleted_pvc_is_kept_while_it_has_the_last_copy() {
+    let (node, mut observed) = with_history("1");
+    observed.key_rotator = Some("demo-v0".to_owned());
+    (observed.claim, observed.pod) = (Some(fixtures::deleting(fixtures::claim_of(0))), Some(fixtures::running(0)));
+    for (oldest, is_released) in [(1, true), (500, false)] {
+        observed.keepers = vec![Keeper { is_validator: true, is_volume_deleted: true, ..keeper("demo-v1", oldest) }];
+        assert_eq!(plan_of(&node, &observed).healing.repair.is_some(), is_released);
+        assert_eq!(fault(&node, &observed).is_some_and(|fault| fault.code == "LastCopy"), !is_released);
+    }
+}
+
+#[test]
 fn a_deleted_pvc_is_released_only_while_a_volume_that_stays_has_its_blocks() {
     let (mut node, mut observed) = with_history("0");
     node.spec.template.archive = true;

@@ -86,6 +86,8 @@ pub struct Observed {
     pub clients_policy: Option<NetworkPolicy>,
     /// The gateway's resources, or the read error.
     pub gateway: Result<gateway::Parts, String>,
+    /// The gateway's pods. Read only while the Network waits for the gateway.
+    pub gateway_pods: Vec<Pod>,
     /// The projections' resources, or the read error.
     pub projections: Result<projection::Parts, String>,
     /// The projections' pods. Read only if a projection is unavailable, or if there is neither a genesis nor a node
@@ -212,11 +214,24 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
         clients_policy: wanted(one, &names::clients_policy(&name), "the network policy", has_clients_policy).await?,
         gateway: gateway(cached, network).await.map_err(|error| error.to_string()),
         projections: projections.map_err(|error| error.to_string()),
+        gateway_pods: gateway_pods(context, network).await,
         store_errors: store_errors(&projection_pods).await,
         projection_pods,
         authorities,
         unreadable_authority,
     })
+}
+
+/// These pods only add detail to a condition, so a read error is ignored.
+async fn gateway_pods(context: &Context, network: &Network) -> Vec<Pod> {
+    let waits = network.status.as_ref().map(|status| status.waits.as_slice()).unwrap_or_default();
+    if !waits.iter().any(|wait| wait.condition == crate::api::condition::GATEWAY_READY) {
+        return Vec::new();
+    }
+    let selector: Vec<String> =
+        Role::Gateway.selector(&network.name_any()).into_iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let namespace = network.namespace().unwrap_or_default();
+    reading::list(&context.client, &namespace, &selector.join(","), "the gateway's pods").await.unwrap_or_default()
 }
 
 async fn store_errors(pods: &[Pod]) -> BTreeMap<String, String> {

@@ -46,7 +46,7 @@ pub(super) fn clients(observed: &Observed, surroundings: &Surroundings) -> Resul
     let service = seen(&surroundings.service)?.spec.as_ref();
     require(
         service.and_then(|spec| spec.external_traffic_policy.as_deref()) == Some("Local"),
-        "external clients arrive with a host's address, so the network policy cannot tell them apart; set spec.service.externalTrafficPolicy to Local, or loadBalancerSourceRanges on a LoadBalancer",
+        "external clients arrive with a host's address, so the network policy cannot distinguish them; set spec.service.externalTrafficPolicy to Local, or loadBalancerSourceRanges on a LoadBalancer",
     )
 }
 

@@ -177,7 +177,7 @@ fn each_violation_fails_only_its_own_items() {
     }
     let met = with(Outcome::Met, &checked(&production()));
     let others: Vec<&str> = met.split(' ').filter(|id| !violated.contains(id)).collect();
-    assert_eq!(others, ["validators", "alerts"], "only these have tests of their own");
+    assert_eq!(others, ["validators", "alerts"], "only these have separate tests");
 }
 
 #[test]

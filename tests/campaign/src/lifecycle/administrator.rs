@@ -29,7 +29,12 @@ pub struct Administrator {
 pub fn resolve(state: &ClusterState, Target(role, index): Target) -> Option<&Value> {
     let is_candidate =
         |pod: &&Value| Role::of(name(pod)) == Some(role) && !host(pod).is_empty() && !is_terminating(pod);
-    choose(of(state, "pods").filter(is_candidate), index)
+    let mut pods: Vec<&Value> = of(state, "pods").filter(is_candidate).collect();
+    pods.sort_by_key(|pod| {
+        let claim = state.get(&format!("persistentvolumeclaims/{}-data", name(pod)));
+        claim.map(|claim| text(claim, "/metadata/creationTimestamp"))
+    });
+    choose(pods.into_iter(), index)
 }
 
 fn choose<'a>(objects: impl Iterator<Item = &'a Value>, index: usize) -> Option<&'a Value> {

@@ -38,7 +38,7 @@ impl Role {
     }
 }
 
-/// One of the scheduled pods of a role. The index wraps around.
+/// One of the scheduled pods of a role, in the order of their volumes' age. The index wraps around.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Target(pub Role, pub usize);
 
@@ -138,10 +138,12 @@ impl Sequence {
         let role = self.pick(&[Role::Validator, Role::Validator, Role::Archive, Role::Reader]);
         let index = self.0.below(60) as usize;
         let target = Target(role, index);
+        // Old hosts fail and are retired first, so a long run leaves few of the original nodes.
+        let on_old_host = self.pick(&[Target(role, 0), Target(role, 0), target]);
         match self.0.below(100) {
-            0..15 => Operation::LoseHost(target),
+            0..15 => Operation::LoseHost(on_old_host),
             15..18 => Operation::PowerOffHost(target),
-            18..23 => Operation::DrainHost(target),
+            18..23 => Operation::DrainHost(on_old_host),
             23..25 => Operation::FillHosts,
             25..28 => Operation::GoodImage,
             28..34 => Operation::BadImage(self.pick(&[MISTYPED, CRASHING])),

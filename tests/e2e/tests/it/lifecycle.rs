@@ -29,7 +29,7 @@ use serde_json::{Value, json};
 type Outcome<T = ()> = Result<T, ScenarioError>;
 
 const OPERATIONS: usize = 30;
-/// Short episodes leave room for more of the operations that stop a node.
+/// Short episodes allow more of the operations that stop a node.
 const EPISODE_MAX: usize = 4;
 /// The label of the hosts that the network may use. A host is lost by removing it, which strands its local volumes.
 const ELIGIBLE: &str = "example.test/lifecycle";
@@ -45,7 +45,7 @@ struct Lifecycle {
     powered_off: Option<Fault>,
 }
 
-/// Whether the five small hosts have room for an operation, and clients without a token keep their address.
+/// Whether the five small hosts have the capacity for an operation, and clients without a token keep their address.
 fn is_possible(operation: Operation) -> bool {
     !matches!(
         operation,

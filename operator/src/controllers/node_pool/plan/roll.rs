@@ -9,8 +9,9 @@ use k8s_openapi::jiff::SignedDuration;
 
 use super::{Member, Planner};
 use crate::{
-    api::{Code, ImageSpec, Network, NodeTemplate},
+    api::{Code, ImageSpec, Network, NodeTemplate, condition},
     domain::{
+        conditions::find,
         ownership::{Ownership, ownership},
         rollout::{self, Rollout},
     },
@@ -20,8 +21,10 @@ use crate::{
 impl Member<'_> {
     /// True if the node may take any time to sync with a working template: it is new, or it is catching up.
     fn may_be_slow(&self) -> bool {
-        self.node.status.as_ref().is_none_or(|status| status.power.is_none())
-            || self.not_ready_reason() == Code::CatchingUp
+        self.node.status.as_ref().is_none_or(|status| {
+            let ready = find(&status.conditions, condition::READY);
+            status.power.is_none() || ready.is_some_and(|ready| ready.reason == Code::CatchingUp)
+        })
     }
 }
 
