@@ -147,6 +147,7 @@ pub(crate) fn node_observed() -> bizra_node::observe::Observed {
         voters: Vec::new(),
         keepers: Vec::new(),
         backups: Vec::new(),
+        replaced: Vec::new(),
         key_rotator: None,
         peering: bizra_node::peering::Parts::default(),
         replaced_by: None,

@@ -16,6 +16,7 @@ use std::{sync::Arc, time::Duration};
 use super::{Context, bizra_node::report::without_counters, caches::CachedKind, validator::replacement};
 use crate::{
     api::{BizraNode, Network, NodePool, Validator},
+    domain::quorum,
     planted::{self, Bug},
     resources::{config_map, labels, names, pod},
     runtime::{Change, ObjectKey, key_of, queue::Queue},
@@ -189,11 +190,12 @@ impl Wakes for BizraNode {
         let is_archive = |node: &Option<Arc<Self>>| {
             live_uid(node).is_some() && node.as_ref().is_some_and(|node| node.spec.template.archive)
         };
-        if is_archive(&change.old) != is_archive(&change.new) {
-            // Every node lists the archives.
+        let is_replaced = |node: &Option<Arc<Self>>| node.as_deref().is_some_and(quorum::is_replaced);
+        if is_archive(&change.old) != is_archive(&change.new) || is_replaced(&change.old) != is_replaced(&change.new) {
+            // Every node lists the archives, and omits replaced nodes.
             queues.nodes_of(context, &node.metadata, &node.spec.network_ref.name);
         } else if live_uid(&change.old) != live_uid(&change.new) {
-            // Validators and archives list the full nodes as peers, and every voting node lists the other voting nodes.
+            // Validators and archives list all nodes as peers, and every node lists the validators.
             let network = &node.spec.network_ref.name;
             let namespace = node.metadata.namespace.as_deref().unwrap_or_default();
             let validators = context.caches.validators.of_network(namespace, network);
@@ -201,7 +203,8 @@ impl Wakes for BizraNode {
                 let name = node.name_any();
                 validators.iter().any(|validator| replacement::nodes(validator).any(|node| node == name))
             };
-            let lists = |node: &Self| is_validator(node) || node.spec.template.archive || votes(node);
+            let is_voter = votes(node);
+            let lists = |other: &Self| is_voter || is_validator(other) || other.spec.template.archive || votes(other);
             queues.nodes_where(context, &node.metadata, network, FOLLOWERS_DELAY, lists);
         }
         let relevant = |node: &Self| node.status.as_ref().map(without_counters);

@@ -23,6 +23,10 @@ pub const OPERATOR_AUTHORITY: &str = "operator-ca.crt";
 /// The line that fences a node. A running node reloads it, so it does not change the pod's revision.
 const FENCE: &str = "signing = \"fenced\"\n";
 
+/// Comments out a line of a replaced validator's entry. The entry stays in the file because it is part of the pod's
+/// revision, which must not change.
+const REPLACED: &str = "# replaced: ";
+
 /// True if this configuration file fences its node.
 pub fn is_fenced(file: &str) -> bool {
     file.contains(FENCE)
@@ -57,7 +61,7 @@ pub fn pod_part(file: &str) -> String {
         Some((before, _)) => format!("{before}{PEERING}"),
         None => file.split_once(FOLLOWERS).map_or(file, |(before, _)| before).to_owned(),
     };
-    fixed.replace(FENCE, "")
+    fixed.replace(FENCE, "").replace(REPLACED, "")
 }
 
 /// Key of a node's certificate. The schema rejects node names that would collide with the key of a CA certificate.
@@ -73,9 +77,11 @@ struct Peers {
 /// The peers of a node. A node accepts no connections from unknown peers.
 #[derive(Clone, Copy, Debug)]
 pub struct Neighbors<'a> {
-    /// The validators, from which every node receives the chain.
+    /// The validators of the genesis.
     pub validators: &'a [String],
-    /// Its other peers: all full nodes for a validator or an archive, and otherwise the archives.
+    /// The nodes that never run again. The node neither dials them nor counts them as lost peers.
+    pub replaced: &'a [String],
+    /// Its other peers: all nodes for a validator or an archive, and otherwise the later validators and the archives.
     pub followers: &'a [String],
     /// The peers whose height it trusts, because it reaches too little of the voting power to ask a third.
     pub upstreams: &'a [String],
@@ -154,6 +160,11 @@ pub fn node_file(
         text.push_str(FOLLOWERS);
         text.push_str(&toml::to_string(&Peers { peers: followers })?);
     }
+    for peer in peers(neighbors.replaced) {
+        let entry = toml::to_string(&Peers { peers: vec![peer] })?;
+        let comment: String = entry.split_inclusive('\n').flat_map(|line| [REPLACED, line]).collect();
+        text = text.replace(&entry, &comment);
+    }
     Ok(text)
 }
 
@@ -205,7 +216,7 @@ mod tests {
     fn file_with(followers: &[&str], settings: NodeSettings<'_>) -> String {
         let validators = ["demo-v0", "demo-v1"].map(str::to_owned);
         let followers: Vec<String> = followers.iter().map(|name| (*name).to_owned()).collect();
-        let neighbors = Neighbors { validators: &validators, followers: &followers, upstreams: &[] };
+        let neighbors = Neighbors { validators: &validators, followers: &followers, upstreams: &[], replaced: &[] };
         node_file("demo-v0", "default", "demo", "uid-1", neighbors, settings).unwrap()
     }
 

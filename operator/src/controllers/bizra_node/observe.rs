@@ -49,6 +49,8 @@ pub struct Observed {
     pub followers: Vec<String>,
     /// The current and future validators among `followers`.
     pub voters: Vec<String>,
+    /// The nodes that another node has replaced.
+    pub replaced: Vec<String>,
     /// The network's other nodes that keep all their blocks.
     pub keepers: Vec<Keeper>,
     /// Names of the nodes that are meant to write a backup.
@@ -168,6 +170,7 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
         certificates,
         followers,
         voters,
+        replaced: nodes.iter().filter(|node| quorum::is_replaced(node)).map(|node| node.name_any()).collect(),
         keepers,
         backups,
         key_rotator,

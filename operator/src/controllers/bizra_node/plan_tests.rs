@@ -513,7 +513,7 @@ fn the_budget_label_follows_the_nodes_voting_power() {
 }
 
 #[test]
-fn only_a_voting_node_lists_all_other_voting_nodes() {
+fn a_later_validator_and_the_full_nodes_list_each_other() {
     let mut joined = node(0);
     (joined.metadata.owner_references, joined.metadata.labels) = (None, None);
     let mut observed = node_observed();
@@ -528,9 +528,23 @@ fn only_a_voting_node_lists_all_other_voting_nodes() {
     };
     assert_eq!(listed(&observed), [false, false]);
     observed.voters = names(&["fifth"]);
-    assert_eq!(listed(&observed), [false, false], "the node itself does not vote");
+    assert_eq!(listed(&observed), [true, false], "the node itself does not vote");
     observed.voters = names(&["demo-v0", "fifth"]);
-    assert_eq!(listed(&observed), [true, false]);
+    assert_eq!(listed(&observed), [true, true]);
+}
+
+#[test]
+fn a_replaced_validator_stops_being_a_peer_without_a_restart() {
+    let mut observed = settled();
+    observed.replaced = vec!["demo-v1".to_owned(), "demo-v3".to_owned()];
+    observed.followers = vec!["demo-v1-r1".to_owned()];
+    let plan_ = plan_of(&observed);
+    let config: ConfigMap = written(&plan_.steps[0].write);
+    let file: bizra_proto::configuration::Configuration =
+        toml::from_str(&config.data.as_ref().unwrap()[config_map::FILE]).unwrap();
+    assert_eq!(file.peers.iter().map(|peer| &peer.name).collect::<Vec<_>>(), ["demo-v2", "demo-v1-r1"]);
+    assert_eq!(plan_.up_to_date, Some(true));
+    assert_eq!(plan_of(&Observed { network: None, config: Some(config), ..observed }).up_to_date, Some(true));
 }
 
 /// Sets whether the Network has a quorum in sync, and whether it has granted the node a permit to replace its keys.

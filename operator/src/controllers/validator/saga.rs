@@ -184,7 +184,8 @@ fn toward_membership(view: &OwnerView, owner: &[u8; 32], node: &str, key: Option
         return Next::Step(Operation::Register(node.to_owned()));
     }
     let Some(key) = key else {
-        let message = format!("waiting for BizraNode {node} to sync and report its key");
+        // During a replacement, the registered name is not that of the awaited node.
+        let message = "waiting for the validator's node to sync and report its key";
         return Next::Wait(Reason::new(Code::NodeNotReady, message));
     };
     match validator.status.as_str() {

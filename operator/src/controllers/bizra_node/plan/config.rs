@@ -67,17 +67,21 @@ impl Planner<'_> {
         let archives = self.observed.keepers.iter().filter(|keeper| keeper.is_archive && known.contains(&keeper.name));
         let mut archives: Vec<String> = archives.map(|keeper| keeper.name.clone()).collect();
         archives.sort_unstable();
-        // Every validator needs all other validators as peers, and every node is a peer of the archives.
-        // With peering, a cluster may have no genesis validator left, so its full nodes follow all its validators.
+        // Validators and archives are peers of every node. Which validators the genesis names makes no difference,
+        // because all of those may have been replaced.
         let peering = peering::configuration(self.node, self.observed);
         let has_upstreams = network.spec.peering.is_some() && peering.is_none();
-        let lists_voters = has_upstreams || self.observed.voters.contains(&self.name);
-        let voters = if lists_voters { self.observed.voters.as_slice() } else { &[] };
-        let lists_all = is_validator || archive || peering.is_some();
+        let voters = self.observed.voters.as_slice();
+        let lists_all = is_validator || archive || voters.contains(&self.name);
         let is_peer = |name: &&String| lists_all || voters.contains(name) || archives.contains(name);
         let upstreams = if has_upstreams { [&validators[..], voters].concat() } else { Vec::new() };
         let followers: Vec<String> = known.iter().filter(is_peer).cloned().collect();
-        let neighbors = Neighbors { validators: &validators, followers: &followers, upstreams: &upstreams };
+        let neighbors = Neighbors {
+            validators: &validators,
+            followers: &followers,
+            upstreams: &upstreams,
+            replaced: &self.observed.replaced,
+        };
         let polled = self.observed.reported.status();
         let signing = match jailings::fence(self.node, Some(network), polled) {
             Some(_) => Signing::Fenced,

@@ -8,9 +8,9 @@ use serde_json::Value;
 use super::protection::is_closed;
 use crate::lifecycle::{
     administrator::SETTING,
-    api::{is_terminating, items, name, of, text},
+    api::{is_terminating, items, name, of, text, uid},
     operations::{Operation, Role},
-    simulation::Simulation,
+    simulation::{Process, Simulation},
 };
 
 /// A difference between a spec and the actual state. Gaps count nodes instead of naming them, so that an endless series
@@ -27,6 +27,8 @@ pub(crate) enum Gap {
     Outdated(usize),
     /// This many nodes of a pool lack the Network's image.
     ImageNotInherited(usize),
+    /// This many nodes are not configured as peers of every voting validator.
+    Disconnected(usize),
     SmallVolumes(usize),
     TerminatingVolumes(usize),
     GatewayDown,
@@ -111,6 +113,12 @@ fn node_gaps(actual: &Simulation, role: Role) -> Vec<Gap> {
         count(&|_, claim| !is_terminating(claim) && claim["status"]["capacity"]["storage"] != spec["storage"]["size"]),
     );
     add(Gap::TerminatingVolumes, count(&|_, claim| is_terminating(claim)));
+    let lacks_voter = |node: &&Process| {
+        let mut voters = actual.synced().filter(|voter| actual.has_power(&voter.key) && voter.name != node.name);
+        voters.any(|voter| !voter.lists(node) || !node.lists(voter))
+    };
+    let processes = serving.iter().filter_map(|(pod, _)| actual.processes.get(uid(pod)));
+    add(Gap::Disconnected, processes.filter(lacks_voter).count());
     let budget = format!("poddisruptionbudgets/{}-{}", name(owner), if is_pool { "pool" } else { "validators" });
     let children = serving.iter().map(|(pod, _)| format!("configmaps/{}-config", name(pod))).chain([budget]);
     gaps.extend(children.filter(|key| !objects.contains_key(key)).map(Gap::Missing));
@@ -121,7 +129,7 @@ fn node_gaps(actual: &Simulation, role: Role) -> Vec<Gap> {
 /// excuses nothing, because there are spare hosts.
 fn can_cause(fault: Operation, role: Role, gap: &Gap, network: &Value) -> bool {
     let is_rollout = matches!(gap, Gap::Outdated(_) | Gap::ImageNotInherited(_));
-    let needs_pod = !matches!(gap, Gap::Missing(_) | Gap::SmallVolumes(_));
+    let needs_pod = !matches!(gap, Gap::Missing(_) | Gap::SmallVolumes(_) | Gap::Disconnected(_));
     let is_of_gateway = matches!(gap, Gap::GatewayDown | Gap::ServiceClosed);
     let is_of_nodes = needs_pod && !is_of_gateway;
     match fault {

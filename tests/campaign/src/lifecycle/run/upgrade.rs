@@ -84,7 +84,13 @@ impl Run {
         let mut stable = 0;
         for _ in 0..self.settings.hang_steps {
             self.rounds().await?;
-            stable = if convergence::gaps(&self.simulation.lock()).is_empty() { stable + 1 } else { 0 };
+            let gaps = convergence::gaps(&self.simulation.lock());
+            // It does not connect full nodes to replacements.
+            stable = if gaps.iter().all(|(_, gap)| matches!(gap, convergence::Gap::Disconnected(_))) {
+                stable + 1
+            } else {
+                0
+            };
             if stable == STABLE_STEPS {
                 return Ok(());
             }

@@ -33,6 +33,13 @@ pub(crate) struct Process {
     _server: oneshot::Sender<()>,
 }
 
+impl Process {
+    /// Whether its configuration has this peer.
+    pub(crate) fn lists(&self, peer: &Self) -> bool {
+        text(&self.files, "/node.toml").contains(&format!("\nname = \"{}\"", peer.name))
+    }
+}
+
 fn files<'a>(objects: &'a ClusterState, name: &str) -> Option<&'a Value> {
     objects.get(&format!("configmaps/{name}")).map(|map| &map["data"])
 }
@@ -111,8 +118,7 @@ impl Simulation {
 
     fn catch_up(&mut self, pod: &str) {
         let (process, head) = (&self.processes[pod], self.height());
-        let entry = format!("\nname = \"{}\"", process.name);
-        let peers = self.processes.values().filter(|peer| text(&peer.files, "/node.toml").contains(&entry));
+        let peers = self.processes.values().filter(|peer| peer.lists(process) && process.lists(peer));
         let peers: Vec<_> = peers.map(|peer| &self.volumes[&peer.volume]).map(|one| (one.oldest, one.height)).collect();
         if peers.is_empty() {
             return;
