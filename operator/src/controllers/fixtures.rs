@@ -48,6 +48,14 @@ pub(crate) fn node(ordinal: i32) -> BizraNode {
     node
 }
 
+/// Marks a node as replaced. It keeps the rest of its last status.
+pub(crate) fn replaced(mut node: BizraNode) -> BizraNode {
+    let condition =
+        json!({"type": "Replaced", "status": "True", "reason": "HostLost", "message": "", "lastTransitionTime": now()});
+    node.status.get_or_insert_default().conditions.push(serde_json::from_value(condition).unwrap());
+    node
+}
+
 pub(crate) fn claim_of(ordinal: i32) -> PersistentVolumeClaim {
     let name = names::validator("demo", ordinal);
     let mut claim = claim::claim(&name, "default", "demo", "demo-1", &StorageSpec::default());

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use bizra_proto::v1::NodeStatus;
 use kube::ResourceExt as _;
 
-use super::network::observe::Observed;
+use super::{network::observe::Observed, validator::replacement};
 use crate::{
     api::{BizraNode, Code, Jailing, Network, Signing, Validator},
     domain::{conditions::Reason, quorum::Census},
@@ -48,7 +48,7 @@ pub fn known(network: &Network, observed: &Observed) -> Vec<Jailing> {
 fn of_validator(validator: &Validator) -> Option<Jailing> {
     let status = validator.status.as_ref()?;
     let (public_key, height) = (status.public_key.clone()?, status.jailed_at?);
-    let (validator, node) = (validator.name_any(), validator.spec.node_ref.name.clone());
+    let (validator, node) = (validator.name_any(), replacement::present(validator).to_owned());
     let id = format!("{public_key}@{height}");
     Some(Jailing { id, validator, node, public_key, height, fence_withheld: false })
 }

@@ -145,3 +145,10 @@ fn no_node_is_fenced_automatically_while_the_others_lack_a_quorum() {
 fn status_with_key(ordinal: i32) -> NodeStatus {
     NodeStatus { public_key: key(ordinal), ..NodeStatus::default() }
 }
+
+#[test]
+fn a_jailing_names_the_replacement_that_validates() {
+    let mut validator = jailed(2, 77);
+    validator.status.as_mut().unwrap().node = Some("demo-v2-r3".to_owned());
+    assert_eq!(of_validator(&validator).unwrap().node, "demo-v2-r3");
+}

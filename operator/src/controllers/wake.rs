@@ -203,7 +203,7 @@ impl Wakes for BizraNode {
                 let name = node.name_any();
                 validators.iter().any(|validator| replacement::nodes(validator).any(|node| node == name))
             };
-            let is_voter = votes(node);
+            let is_voter = is_validator(node) || votes(node);
             let lists = |other: &Self| is_voter || is_validator(other) || other.spec.template.archive || votes(other);
             queues.nodes_where(context, &node.metadata, network, FOLLOWERS_DELAY, lists);
         }

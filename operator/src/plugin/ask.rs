@@ -104,12 +104,12 @@ where
     Ok(api.list(&ListParams::default()).await?.items)
 }
 
-/// Selects the nodes that belong to the network.
+/// Selects the nodes that belong to the network, except replaced ones, which never run again.
 pub(super) fn nodes_of<'a>(network: &'a Network, nodes: &'a [BizraNode]) -> impl Iterator<Item = &'a BizraNode> {
     let is_own = |node: &&BizraNode| {
         Some(&node.spec.network_ref.name) == network.metadata.name.as_ref() && node.namespace() == network.namespace()
     };
-    nodes.iter().filter(is_own)
+    nodes.iter().filter(is_own).filter(|node| !crate::domain::quorum::is_replaced(node))
 }
 
 async fn network_status(client: &Client, network: &Network, nodes: &[BizraNode]) -> NetworkHealth {

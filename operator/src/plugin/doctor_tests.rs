@@ -147,3 +147,14 @@ fn a_backup_needs_a_declared_genesis_and_must_be_current() {
     observed.network.spec.genesis_hash = Some("ab".repeat(32));
     assert_eq!(examine(&observed).mistakes.len(), 1);
 }
+
+#[test]
+fn the_last_version_of_a_replaced_node_is_not_a_finding() {
+    let mut observed = healthy();
+    let mut nodes = observed.nodes.clone();
+    nodes[0] = fixtures::replaced(fixtures::node(0));
+    nodes[0].status.as_mut().unwrap().version = Some("0.9.0".to_owned());
+    observed.nodes = nodes_of(&observed.network, &nodes).cloned().collect();
+    assert_eq!(observed.nodes.len(), 3);
+    assert_eq!(examine(&observed).mistakes, Vec::<String>::new());
+}

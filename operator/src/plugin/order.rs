@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     api::{Activity, BizraNode, Network, Reconciliation},
-    domain::conditions::rejected_pod,
+    domain::{conditions::rejected_pod, quorum},
 };
 
 /// Why an operation failed.
@@ -73,6 +73,14 @@ fn check_fence(health: &NetworkHealth, name: &str) -> Result<(), String> {
     }
 }
 
+/// Rejects a replaced node. The operator neither recreates its pod nor updates its configuration.
+fn check_not_replaced(node: &BizraNode) -> Result<(), String> {
+    if quorum::is_replaced(node) {
+        return Err(format!("{} was replaced; `kubectl bizra status` lists the current nodes", node.name_any()));
+    }
+    Ok(())
+}
+
 fn would_halt(name: &str, power: impl std::fmt::Display) -> String {
     format!("without {name} the chain stops: {power}, more than two thirds are needed")
 }
@@ -85,6 +93,7 @@ pub async fn fence(
     timeout: Duration,
 ) -> Result<(), CommandError> {
     let node = Api::<BizraNode>::namespaced(client.clone(), namespace).get(name).await?;
+    check_not_replaced(&node).map_err(CommandError::Refused)?;
     if !force {
         let health = network_health(client, (namespace, &node.spec.network_ref.name)).await?;
         check_fence(&health, name)
@@ -135,8 +144,10 @@ pub async fn restart(
     let mut nodes: Vec<BizraNode> = list(client, Some(namespace)).await?;
     if target.may_be(Kind::Node) && nodes.iter().any(|node| node.name_any() == name) {
         nodes.retain(|node| node.name_any() == name);
+        nodes.iter().try_for_each(check_not_replaced).map_err(CommandError::Refused)?;
     } else {
         nodes.retain(|node| target.may_be(Kind::Network) && node.spec.network_ref.name == name);
+        nodes.retain(|node| !quorum::is_replaced(node));
     }
     let Some(first) = nodes.first() else {
         return Err(QueryError::None(format!("or node named {name} in namespace {namespace}")).into());
@@ -260,6 +271,12 @@ mod tests {
         let needed = check_fence(&health_with(2), "demo-v1").unwrap_err();
         assert!(needed.starts_with("without demo-v1 the chain stops"), "{needed}");
         assert_eq!(check_quorum_without(&health_with(2), "demo-v1"), Ok(()), "a restart may bring it back");
+    }
+
+    #[test]
+    fn a_replaced_node_is_neither_fenced_nor_restarted() {
+        assert_eq!(check_not_replaced(&fixtures::node(0)), Ok(()));
+        assert!(check_not_replaced(&fixtures::replaced(fixtures::node(0))).unwrap_err().contains("was replaced"));
     }
 
     #[test]

@@ -146,8 +146,7 @@ pub async fn survey(
     let file = map.data.unwrap_or_default().remove(genesis::FILE).unwrap_or_default();
     folder.write(genesis::FILE, &file)?;
 
-    // The volume of a replaced node is on a lost host, and its key has no power.
-    let nodes: Vec<&BizraNode> = nodes_of(network, &nodes).filter(|node| !quorum::is_replaced(node)).collect();
+    let nodes: Vec<&BizraNode> = nodes_of(network, &nodes).collect();
     let image = node_builder::settled_image(nodes.iter().copied()).unwrap_or_default();
     let read_node = async |node: &BizraNode| {
         let mut output = read(client, network, node, &image, RefusedKeys::Keep, options).await;

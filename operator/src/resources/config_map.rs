@@ -79,7 +79,7 @@ struct Peers {
 pub struct Neighbors<'a> {
     /// The validators of the genesis.
     pub validators: &'a [String],
-    /// The nodes that never run again. The node neither dials them nor counts them as lost peers.
+    /// The replaced and removed validators. The node neither dials them nor counts them as lost peers.
     pub replaced: &'a [String],
     /// Its other peers: all nodes for a validator or an archive, and otherwise the later validators and the archives.
     pub followers: &'a [String],

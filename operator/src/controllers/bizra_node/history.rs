@@ -124,6 +124,10 @@ pub(super) fn keeps_old_database(node: &BizraNode, observed: &Observed) -> bool 
 
 /// History that is at risk, or a setting concerning it that is not in effect, for the `Degraded` condition.
 pub(super) fn fault(node: &BizraNode, observed: &Observed) -> Option<Reason> {
+    // A replaced node never runs again, so no remedy could clear its fault.
+    if observed.replaced_by.is_some() {
+        return None;
+    }
     if let Some(reason) = last_copy(node, observed) {
         return Some(reason);
     }

@@ -204,3 +204,13 @@ fn a_deleted_pvc_is_released_only_while_a_volume_that_stays_has_its_blocks() {
     let config: ConfigMap = written(&plan_of(&node, &observed).steps[0].write);
     assert!(config.data.unwrap()[config_map::FILE].contains("new-archive"), "a new node can copy the blocks");
 }
+
+#[test]
+fn a_replaced_node_does_not_report_held_retention() {
+    let (mut node, mut observed) = with_history("1");
+    node.spec.template.retention = serde_json::from_value(json!({"blocks": 1000})).unwrap();
+    observed.keepers = vec![keeper("readers-0", 500)];
+    assert!(fault(&node, &observed).is_some());
+    observed.replaced_by = Some("demo-v0-r1".to_owned());
+    assert_eq!(fault(&node, &observed), None);
+}

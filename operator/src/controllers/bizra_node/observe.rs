@@ -49,7 +49,7 @@ pub struct Observed {
     pub followers: Vec<String>,
     /// The current and future validators among `followers`.
     pub voters: Vec<String>,
-    /// The nodes that another node has replaced.
+    /// The nodes that another node has replaced, and the genesis validators that the Network has removed.
     pub replaced: Vec<String>,
     /// The network's other nodes that keep all their blocks.
     pub keepers: Vec<Keeper>,
@@ -128,6 +128,7 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
     let validators: Vec<Validator> =
         reading::of_network(context, source, &namespace, network_name, "the Validators").await?;
     let listed = network.as_ref().map(|network| validator_names(network, genesis.as_ref()));
+    let retired = network.as_ref().zip(listed.as_ref()).map(|(network, listed)| retired_nodes(network, listed, &nodes));
     let (voters, followers) = listed.map(|listed| followers(&nodes, &listed, &validators)).unwrap_or_default();
     let key_rotator = validators.iter().find(|validator| replacement::may_rotate(validator, &name));
     let key_rotator = key_rotator.map(kube::ResourceExt::name_any);
@@ -170,7 +171,7 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
         certificates,
         followers,
         voters,
-        replaced: nodes.iter().filter(|node| quorum::is_replaced(node)).map(|node| node.name_any()).collect(),
+        replaced: retired.unwrap_or_default(),
         keepers,
         backups,
         key_rotator,
@@ -186,6 +187,16 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
     };
     observed.peering = Box::pin(peering::observe((context, source), node, &observed, &validators)).await?;
     Ok(observed)
+}
+
+/// The replaced nodes, and those of the `listed` genesis validators that exceed `spec.validators` and no longer exist.
+pub(super) fn retired_nodes(network: &Network, listed: &[String], nodes: &[Arc<BizraNode>]) -> Vec<String> {
+    let is_removed = |name: &&String| {
+        names::validator_ordinal(&network.name_any(), name).is_some_and(|ordinal| ordinal >= network.spec.validators)
+            && nodes.iter().all(|node| node.metadata.name.as_ref() != Some(*name))
+    };
+    let replaced = nodes.iter().filter(|node| quorum::is_replaced(node)).map(|node| node.name_any());
+    replaced.chain(listed.iter().filter(is_removed).cloned()).collect()
 }
 
 /// The node that has replaced this one. A replaced node stays stopped while its Validator is being recreated.

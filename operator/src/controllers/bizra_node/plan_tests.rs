@@ -16,6 +16,8 @@ use crate::{
     probe::ReportedStatus,
 };
 
+#[path = "replaced_tests.rs"]
+mod replaced;
 #[path = "requested_image_tests.rs"]
 mod requested_image;
 

@@ -4,6 +4,7 @@
 //! `Validator`, one at a time: the next change starts only when every validator is ready. A node is deleted once its
 //! `Validator` is gone and it has no power left.
 
+use bizra_proto::ceremony::decode_hex;
 use kube::ResourceExt as _;
 
 use super::{
@@ -19,7 +20,9 @@ use crate::{
         ownership::{Ownership, ownership},
         quorum::{Census, Verdict},
     },
+    probe::ReportedStatus,
     resources::names,
+    runtime::named,
 };
 
 /// The desired nodes and Validators of a network, and the next scaling step.
@@ -95,7 +98,17 @@ impl View<'_> {
     /// Power of the validator with this name, whichever node has it.
     fn power(&self, name: &str) -> u128 {
         let powers = self.census.into_iter().flat_map(Census::powers);
+        let powers = powers.filter(|(node, _)| self.validator(name).is_some() || !self.has_retired_key(node));
         powers.filter(|(node, _)| *node == name || names::is_replacement(name, node)).map(|(_, power)| power).sum()
+    }
+
+    /// True if the node does not respond and the verified set lacks its key. A replaced node loses its `Replaced`
+    /// condition with its Validator, and cannot start on its lost volume to correct its last known power.
+    fn has_retired_key(&self, node: &str) -> bool {
+        let status = named(&self.observed.nodes, node).and_then(|node| node.status.as_ref());
+        let key: Option<[u8; 32]> = status.and_then(|status| decode_hex(status.public_key.as_deref()?));
+        self.observed.statuses.get(node).and_then(ReportedStatus::status).is_none()
+            && self.observed.proven.as_ref().zip(key).is_some_and(|(set, key)| set.power(&key).is_none())
     }
 
     /// Why this validator is not ready, if it is not.

@@ -184,3 +184,17 @@ fn before_the_genesis_the_number_of_validators_changes_freely() {
     observed.nodes.pop();
     assert_eq!(of(4, &observed).node_to_delete, None);
 }
+
+#[test]
+fn a_silent_surplus_node_is_deleted_once_the_verified_set_lacks_its_key() {
+    let mut observed = world(4, 4);
+    let mut lost = node(4);
+    lost.status = serde_json::from_value(json!({"power": "1", "publicKey": "05".repeat(32)})).unwrap();
+    observed.nodes.push(lost);
+    assert_eq!(waiting_code(&of(4, &observed)), Some("StillVotes"), "no set is verified yet");
+    for (count, deleted) in [(5_u8, None), (4, Some("demo-v4"))] {
+        let set = crate::chain::fixtures::genesis((1..=count).map(|byte| [byte; 32]), 1, PARAMETERS);
+        observed.proven = crate::chain::Chain::new(&set, bizra_simplex::types::Digest::default(), None).validators();
+        assert_eq!(of(4, &observed).node_to_delete.as_deref(), deleted);
+    }
+}

@@ -147,7 +147,7 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
     let old = network.status.clone().unwrap_or_default();
     let generation = network.metadata.generation.unwrap_or(0);
     let validators = validators(observed, plan);
-    let all = |node: &BizraNode| node.spec.network_ref.name == network.name_any();
+    let all = |node: &BizraNode| node.spec.network_ref.name == network.name_any() && !quorum::is_replaced(node);
     let statuses: Vec<&BizraNodeStatus> =
         observed.nodes.iter().filter(|node| all(node)).filter_map(|node| node.status.as_ref()).collect();
 
@@ -507,7 +507,7 @@ fn offenders(validators: &[Validator<'_>]) -> Vec<Offender> {
             let relevant =
                 find(conditions, condition::KEY_NOT_IN_GENESIS).or_else(|| find(conditions, condition::READY));
             Offender {
-                name: validator.name.to_owned(),
+                name: validator.node.map_or_else(|| validator.name.to_owned(), kube::ResourceExt::name_any),
                 reason: relevant.map_or_else(|| Code::Missing.to_string(), |condition| shorten(&condition.reason, 64)),
                 message: relevant.map_or_else(
                     || "the node is being created".to_owned(),

@@ -323,3 +323,18 @@ fn validators_with_terminating_pvcs_count_toward_the_quorum_while_they_vote() {
         assert_eq!(condition(&status(&network, &observed, &plan, None), condition::QUORUM_SAFE), expected);
     }
 }
+
+#[test]
+fn the_version_and_the_offenders_describe_the_replacement() {
+    let mut nodes: Vec<BizraNode> = (0..4).map(|ordinal| node_with_status(ordinal, "True", "InSync", 99)).collect();
+    nodes[0] = crate::controllers::fixtures::replaced(node_with_status(0, "False", "Replaced", 9));
+    nodes[0].status.as_mut().unwrap().version = Some("0.0.9".to_owned());
+    let mut successor = node_with_status(0, "False", "CatchingUp", 9);
+    successor.metadata.name = Some("demo-v0-r1".to_owned());
+    successor.metadata.owner_references = None;
+    successor.annotations_mut().insert(labels::REPLACES.to_owned(), "demo-v0".to_owned());
+    nodes.push(successor);
+    let status = status_of(nodes);
+    assert_eq!(status.version.as_deref(), Some("0.1.0"));
+    assert_eq!(status.offenders[0].name, "demo-v0-r1");
+}

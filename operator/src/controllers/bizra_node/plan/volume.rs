@@ -270,7 +270,8 @@ impl Planner<'_> {
     /// Expands the PVC. It never shrinks, so a manual expansion is preserved. This is the last step, because a storage
     /// class that forbids expansion must not block the creation of the pod.
     pub(super) fn grow(&mut self) {
-        let Some(existing) = self.observed.claim.as_ref().filter(|_| self.plan.blocker.is_none()) else { return };
+        let may_grow = self.plan.blocker.is_none() && self.observed.replaced_by.is_none();
+        let Some(existing) = self.observed.claim.as_ref().filter(|_| may_grow) else { return };
         let usage = self.usage();
         let next = match growth::decide(existing, &self.node.spec.template.storage, usage, self.observed.now) {
             Growth::Enough => return,
