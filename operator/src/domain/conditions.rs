@@ -52,6 +52,20 @@ impl Reason {
     pub fn new(code: Code, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
     }
+
+    /// The first of these faults, with the messages of the other kinds of fault appended, so that none hides another.
+    pub fn combined(faults: impl IntoIterator<Item = Self>) -> Option<Self> {
+        let mut faults = faults.into_iter();
+        let mut all = faults.next()?;
+        let mut codes = vec![all.code.clone()];
+        for Self { code, message } in faults {
+            if !codes.contains(&code) && !all.message.contains(&message) {
+                all.message = format!("{}; also, {message}", all.message);
+                codes.push(code);
+            }
+        }
+        Some(all)
+    }
 }
 
 impl From<&Condition> for Reason {

@@ -111,7 +111,8 @@ impl Deadline {
     }
 
     /// Reports the first overdue wait as `Stalled`, or else the first wait as `Reconciling`. A condition that is
-    /// already true keeps its reason. Returns the new `status.waits`.
+    /// already true keeps its reason, and `Stalled` gains the messages of later overdue waits.
+    /// Returns the new `status.waits`.
     pub fn enforce<'a>(
         self,
         conditions: &mut Conditions<'_>,
@@ -126,10 +127,17 @@ impl Deadline {
             let record = self.track(&wait, old, conditions.generation, conditions.now);
             let last = last_progress(&record);
             records.push(record);
-            if conditions.reason_if(condition::STALLED, ConditionStatus::True).is_some() {
-                continue;
-            }
-            if has_elapsed(last, self.0, conditions.now) {
+            let is_overdue = has_elapsed(last, self.0, conditions.now);
+            if let Some(known) = conditions.reason_if(condition::STALLED, ConditionStatus::True) {
+                // A stall usually explains why the object is not ready, but not its other waits.
+                let is_separate = wait.condition != condition::READY && !is_symptom(&wait.cause);
+                if is_overdue
+                    && is_separate
+                    && let Some(both) = Reason::combined([known, wait.cause])
+                {
+                    conditions.set_stalled(&both);
+                }
+            } else if is_overdue {
                 let Reason { code, message } = wait.root_cause();
                 conditions.set_stalled(&Reason { code, message: format!("no progress since {last:.0}: {message}") });
             } else if conditions.reason_if(condition::RECONCILING, ConditionStatus::True).is_none() {

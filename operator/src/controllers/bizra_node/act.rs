@@ -163,17 +163,23 @@ pub(in crate::controllers) fn check_quorum(
 }
 
 /// Executes the steps in order. Stops at the first write that loses a race: the remaining steps were planned from stale
-/// state, and the next reconcile follows soon.
+/// state, and the next reconcile follows soon. A rejected write does not hold back the expansion of the volume.
 pub(super) async fn act(context: &Context, node: &BizraNode, steps: &[Step]) -> Result<(), WriteError> {
+    let mut rejection = None;
     for step in steps {
-        match context.write(&step.write).await? {
-            WriteOutcome::Written => {
+        if rejection.is_some() && !step.write.grows_a_volume() {
+            continue;
+        }
+        match context.write(&step.write).await {
+            Ok(WriteOutcome::Written) => {
                 if let Some(event) = step.event.clone() {
                     context.recorder.emit(node.object_ref(&()), NewEvent::from(event));
                 }
             }
-            WriteOutcome::Superseded | WriteOutcome::Refused(_) => break,
+            Ok(WriteOutcome::Superseded | WriteOutcome::Refused(_)) => break,
+            Err(error) if error.is_refusal() => rejection = rejection.or(Some(error)),
+            Err(error) => return Err(error),
         }
     }
-    Ok(())
+    rejection.map_or(Ok(()), Err)
 }

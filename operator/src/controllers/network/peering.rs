@@ -12,7 +12,7 @@ use crate::{
         quorum,
         remote::{RemoteView, reporters},
     },
-    resources::names,
+    resources::{labels, names},
     runtime::shorten,
 };
 
@@ -69,7 +69,8 @@ pub(super) fn condition(network: &Network, observed: &Observed, status: &Peering
     let fault = |code, message: String| (ConditionStatus::False, Reason::new(code, message));
     let nodes = nodes(network, observed);
     let is_validator = |node: &BizraNode| {
-        !quorum::is_replaced(node) && names::validator_ordinal(&network.name_any(), &node.name_any()).is_some()
+        let name = node.annotations().get(labels::REPLACES).cloned().unwrap_or_else(|| node.name_any());
+        !quorum::is_replaced(node) && names::validator_ordinal(&network.name_any(), &name).is_some()
     };
     let lacks_address = |node: &BizraNode| node.status.as_ref().is_none_or(|status| status.peering_address.is_none());
     if let Some(node) = nodes.iter().find(|node| is_validator(node) && lacks_address(node)) {

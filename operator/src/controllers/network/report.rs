@@ -177,7 +177,7 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
     let own_nodes = || validators.iter().filter_map(|validator| validator.node);
     let refused = failure.and_then(ReconcileError::refusal).map(refused).or_else(|| rejected_pod(own_nodes()));
     let needs_help = !is_ready && plan.hibernated.is_none();
-    let fault = needs_help.then(|| stalls::stall(network, observed, &validators)).flatten();
+    let faults = if needs_help { stalls::all(network, observed, &validators) } else { Vec::new() };
     conditions.set_progress(&ReconcileProgress {
         ready: is_ready,
         reason: &reason,
@@ -187,7 +187,7 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
             Progress::Current | Progress::Stalled(_) => None,
         }),
         failure: failure.filter(|_| refused.is_none()).map(ToString::to_string),
-        stalled: plan.stalled.as_ref().or(refused.as_ref()).or(fault.as_ref()),
+        stalled: Reason::combined(plan.stalled.iter().chain(&refused).cloned().chain(faults)).as_ref(),
         suspended_by: active_suspension(plan),
     });
     if let Some(paused) = &plan.paused {

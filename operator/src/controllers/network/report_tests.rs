@@ -338,3 +338,18 @@ fn the_version_and_the_offenders_describe_the_replacement() {
     assert_eq!(status.version.as_deref(), Some("0.1.0"));
     assert_eq!(status.offenders[0].name, "demo-v0-r1");
 }
+
+#[test]
+fn a_stalled_rollout_does_not_hide_why_a_validator_is_down() {
+    let (network, mut observed) = (network("demo-1"), in_sync());
+    observed.nodes[3] = node_with_status(3, "False", "WriteRefused", 0);
+    let stalled = serde_json::from_value(condition_json("Stalled", "True", "WriteRefused")).unwrap();
+    let reported = observed.nodes[3].status.as_mut().unwrap();
+    reported.conditions.push(stalled);
+    reported.conditions[1].observed_generation = Some(1);
+    let mut plan = plan(&network, &observed, &default_image()).unwrap();
+    plan.stalled = Some(Reason::new(Code::CanaryFailed, "the canary has failed"));
+    let stall = Reason::from(find(&status(&network, &observed, &plan, None).conditions, condition::STALLED).unwrap());
+    assert_eq!(stall.code, Code::CanaryFailed);
+    assert!(stall.message.contains("; also, BizraNode demo-v3"), "{stall:?}");
+}

@@ -19,6 +19,8 @@ use crate::{
     },
 };
 
+#[path = "roll/rejected_tests.rs"]
+mod rejected;
 #[path = "roll/replaced_tests.rs"]
 mod replaced;
 
@@ -357,14 +359,7 @@ fn crash(world: &mut World, ordinal: usize) {
 #[test]
 fn without_a_quorum_every_failing_node_is_updated_and_no_running_one() {
     let mut world = World::new();
-    (0..2).for_each(|ordinal| crash(&mut world, ordinal));
-    // A quota rejects the third pod.
-    world.observed.pods.remove(2);
-    let refused = json!({
-        "type": "Ready", "status": "False", "reason": "WriteRefused", "message": "", "observedGeneration": 1,
-        "lastTransitionTime": now(),
-    });
-    world.observed.nodes[2].status.as_mut().unwrap().conditions = vec![serde_json::from_value(refused).unwrap()];
+    (0..3).for_each(|ordinal| crash(&mut world, ordinal));
     world.image("fixed");
     assert_eq!(world.decide().permit, None);
     assert_eq!(world.tags(), ["fixed", "fixed", "fixed", "dev"]);

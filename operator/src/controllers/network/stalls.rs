@@ -14,20 +14,16 @@ use crate::{
     },
 };
 
-/// The first such fault, with its remedy.
-pub(super) fn stall(network: &Network, observed: &Observed, validators: &[Validator<'_>]) -> Option<Reason> {
-    let of_nodes = || {
-        let nodes = validators.iter().filter_map(|validator| validator.node);
-        nodes.filter(|node| !is_being_replaced(observed, &node.name_any())).find_map(|node| {
-            let Reason { code, message } = node.view().stall()?;
-            Some(Reason { code, message: message + &rotation_blocker(observed, &node.name_any()).unwrap_or_default() })
-        })
-    };
-    let of_validators = || {
-        let mut ours = observed.validators.iter().filter(|one| ownership(&one.metadata, network) == Ownership::Ours);
-        ours.find_map(|validator| validator.view().stall())
-    };
-    lost_keys(network, validators).or_else(of_nodes).or_else(of_validators)
+/// These faults with their remedies, the most severe first.
+pub(super) fn all(network: &Network, observed: &Observed, validators: &[Validator<'_>]) -> Vec<Reason> {
+    let nodes = validators.iter().filter_map(|validator| validator.node);
+    let of_nodes = nodes.filter(|node| !is_being_replaced(observed, &node.name_any())).filter_map(|node| {
+        let Reason { code, message } = node.view().stall()?;
+        Some(Reason { code, message: message + &rotation_blocker(observed, &node.name_any()).unwrap_or_default() })
+    });
+    let ours = observed.validators.iter().filter(|one| ownership(&one.metadata, network) == Ownership::Ours);
+    let of_validators = ours.filter_map(|validator| validator.view().stall());
+    lost_keys(network, validators).into_iter().chain(of_nodes).chain(of_validators).collect()
 }
 
 /// Why the operator cannot give a node's validator a new key, as an addition to the node's own fault.

@@ -110,21 +110,16 @@ pub fn status(pool: &NodePool, observed: &Observed, plan: &Plan, failure: Option
     let refused = refused.or_else(|| rejected_pod(tally.nodes.iter().copied()));
     let suspended_by = plan.paused.as_ref().or(hibernated);
     // A node that is being removed does not hold up the pool while its successor catches up.
-    let mut wanted =
-        tally.nodes.iter().filter(|node| suspended_by.is_none() && tally.wanted.contains(&node.name_any()));
-    let of_nodes = wanted.find_map(|node| node.view().stall());
+    let wanted = tally.nodes.iter().filter(|node| suspended_by.is_none() && tally.wanted.contains(&node.name_any()));
+    let of_nodes = wanted.filter_map(|node| node.view().stall());
+    let resync = of_history.iter().filter(|fault| fault.code == Code::ResyncRefused);
     conditions.set_progress(&ReconcileProgress {
         ready: is_ready,
         reason: &reason,
         is_done: plan.steps.is_empty(),
         behind: (up_to_date == ConditionStatus::False).then_some(&why),
         failure: failure.filter(|_| refused.is_none()).map(ToString::to_string),
-        stalled: plan
-            .stalled
-            .as_ref()
-            .or(refused.as_ref())
-            .or(of_history.as_ref().filter(|fault| fault.code == Code::ResyncRefused))
-            .or(of_nodes.as_ref()),
+        stalled: Reason::combined(plan.stalled.iter().chain(&refused).chain(resync).cloned().chain(of_nodes)).as_ref(),
         suspended_by,
     });
     if let Some(paused) = &plan.paused {

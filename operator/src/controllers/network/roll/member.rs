@@ -59,9 +59,10 @@ impl Member<'_> {
         self.pod.and_then(kube::ResourceExt::uid).unwrap_or_default()
     }
 
-    /// Whether its pod has this image already.
+    /// Whether its pod has this image already, or would be created with it.
     pub(super) fn runs_image(&self, image: &ImageSpec) -> bool {
-        self.pod.and_then(pod::image).is_some_and(|own| own == image_reference(image))
+        let assigned = image_reference(&self.node.spec.template.image);
+        self.pod.and_then(pod::image).unwrap_or(&assigned) == image_reference(image)
     }
 
     /// Whether the pod matches the `BizraNode`. `None` if that is not known yet or there is no pod.

@@ -3,6 +3,7 @@
 //!
 //! Only a node that is not running is updated, so the quorum loses nothing. An untested image can change a volume
 //! irreversibly. It therefore goes only to a node whose present template has failed, never to one that is slow to start.
+//! A rejected pod may have nothing to do with its image, so one such node must start with the image before the others.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,7 @@ use crate::{
     controllers::network::observe::Observed,
     domain::{conditions::Reason, quorum},
     planted::{self, Bug},
-    resources::node::image_reference,
+    resources::{node::image_reference, pod},
 };
 
 /// A pod that was created within this time counts as starting.
@@ -36,14 +37,24 @@ impl Member<'_> {
         self.pod.is_some_and(quorum::container_runs)
     }
 
-    /// True if the API server rejects the node's pod, or a container of its current pod cannot start or keeps exiting.
-    fn is_failing(&self) -> bool {
-        let Some(pod) = self.pod else {
-            let is_current = |generation| generation == self.node.metadata.generation;
-            return self
+    /// True if the API server rejects the node's pod, or something that the pod needs.
+    fn is_rejected(&self) -> bool {
+        let is_current = |generation| generation == self.node.metadata.generation;
+        self.pod.is_none()
+            && self
                 .ready()
-                .is_some_and(|ready| ready.reason == Code::WriteRefused && is_current(ready.observed_generation));
-        };
+                .is_some_and(|ready| ready.reason == Code::WriteRefused && is_current(ready.observed_generation))
+    }
+
+    /// True if the node's current pod runs and has not restarted.
+    fn has_started(&self) -> bool {
+        let is_first_run = self.pod.and_then(pod::node_status).is_some_and(|status| status.restart_count == 0);
+        is_first_run && self.runs() && self.pod_is_current() == Some(true)
+    }
+
+    /// True if a container of the node's current pod cannot start or keeps exiting.
+    fn is_failing(&self) -> bool {
+        let Some(pod) = self.pod else { return false };
         let Some(status) = pod.status.as_ref().filter(|_| self.pod_is_current() == Some(true)) else { return false };
         status.init_container_statuses.iter().chain(&status.container_statuses).flatten().any(has_failed)
     }
@@ -62,6 +73,17 @@ fn has_failed(container: &ContainerStatus) -> bool {
         || (has_exited && container.restart_count >= RESTARTS_MIN)
 }
 
+/// The node that tries an image first. It is one that has left the good image already or is about to, if there is any.
+fn first_to_try<'a>(roll: &'a Roll, members: impl Iterator<Item = &'a Member<'a>>) -> Option<&'a str> {
+    if let Some(permit) = roll.permit.as_ref().filter(|permit| permit.purpose == PermitPurpose::Change) {
+        return Some(&permit.node);
+    }
+    let has_good_image = |member: &Member<'_>| roll.rollout.good_image() == Some(&member.node.spec.template.image);
+    let stopped = members.filter(|member| !member.runs());
+    let first = stopped.min_by_key(|member| (has_good_image(member), !member.is_failing(), !member.is_rejected()))?;
+    Some(&first.name)
+}
+
 /// Chooses the nodes to update now.
 pub(super) fn decide(roll: &Roll, network: &Network, observed: &Observed, members: &[Member<'_>]) -> Outage {
     if planted::is(Bug::OutageIgnored) {
@@ -70,7 +92,9 @@ pub(super) fn decide(roll: &Roll, network: &Network, observed: &Observed, member
     let ours = || members.iter().filter(|member| member.source.is_some());
     let is_proven = !roll.rollout.is_on_trial();
     let mut trials = ours().filter(|member| !is_proven && member.assigned == roll.rollout.target);
-    let (is_on_trial, fails_too) = (trials.clone().next().is_some(), trials.any(Member::is_failing));
+    let (is_on_trial, has_started) = (trials.clone().next().is_some(), trials.clone().any(Member::has_started));
+    let fails_too = trials.any(|member| member.is_failing() || member.is_rejected());
+    let first = first_to_try(roll, ours()).filter(|_| !is_on_trial);
     let objection = canary::objection(network, observed, &roll.rollout.wanted.image);
     let objection = objection.filter(|objection| matches!(objection, Progress::Stalled(_)));
     // A repair keeps its node on the revision in its permit.
@@ -85,7 +109,9 @@ pub(super) fn decide(roll: &Roll, network: &Network, observed: &Observed, member
         }
         let keeps_image =
             image_reference(&member.node.spec.template.image) == image_reference(&roll.rollout.wanted.image);
+        let may_try = keeps_image || is_proven || has_started || first == Some(member.name.as_str());
         let is_needed = member.is_failing()
+            || (may_try && member.is_rejected())
             || ((keeps_image || is_proven || planted::is(Bug::SlowStartUpdated)) && member.is_overdue(observed.now));
         let objection = objection.as_ref().filter(|_| !keeps_image && !is_proven);
         if wanted != roll.rollout.target || (is_needed && !fails_too && objection.is_none()) {
