@@ -99,3 +99,12 @@ fn the_progress_of_one_wait_does_not_hide_another() {
     report(&mut object, 0, waits(1));
     assert_eq!(report(&mut object, 600, waits(2)).unwrap().code, "WriteFailed");
 }
+
+#[test]
+fn a_crash_does_not_hide_a_blocked_eviction() {
+    let mut object = node(0);
+    let eviction = || Wait::new(condition::UP_TO_DATE, Reason::new(Code::RevisionPending, "a budget"));
+    report(&mut object, 0, vec![wait("ContainerFailed"), eviction()]);
+    let stalled = report(&mut object, 600, vec![wait("ContainerFailed"), eviction()]).unwrap();
+    assert!(stalled.message.ends_with("the cause; also, a budget"), "{stalled:?}");
+}

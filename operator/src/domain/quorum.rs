@@ -135,6 +135,8 @@ pub struct Census {
     total: u128,
     /// True if other clusters hold a quorum, and no node of this one can report on them.
     is_quorum_hidden: bool,
+    /// The node that is leaving the validator set.
+    departing: Option<String>,
 }
 
 impl Census {
@@ -183,7 +185,7 @@ impl Census {
                 }
             }
         }
-        Self { voters, total, is_quorum_hidden: false }
+        Self { voters, total, is_quorum_hidden: false, departing: None }
     }
 
     /// Adds the validators of other clusters, if the network has peering. Those that are not available count as
@@ -207,6 +209,24 @@ impl Census {
             height: 0,
         });
         self
+    }
+
+    /// Names the node that is leaving the validator set, so that no restart takes the quorum of the remaining set.
+    #[must_use]
+    pub fn with_departing(self, departing: Option<String>) -> Self {
+        Self { departing, ..self }
+    }
+
+    /// Whether `departing` may leave the validator set while `stopped` is down. Seven validators tolerate two that are
+    /// down, but six do not. If all others are in sync, `stopped` is ignored, because waiting could gain nothing.
+    pub fn may_leave_during_restart(&self, departing: &str, stopped: Option<&str>) -> Verdict {
+        let is_stopped = |voter: &Voter| stopped == Some(voter.name.as_str());
+        let mut others = self.voters.iter().filter(|voter| voter.name != departing && !is_stopped(voter));
+        let mut during = self.clone();
+        if others.any(|voter| voter.power > 0 && voter.voting_state != VotingState::InSync) {
+            during.voters.retain(|voter| voter.name == departing || !is_stopped(voter));
+        }
+        during.may_leave(departing)
     }
 
     /// The node's contribution to the quorum.
@@ -308,7 +328,8 @@ impl Census {
             others.partition(|voter| voter.voting_state == VotingState::InSync);
         let remaining: u128 = in_sync.iter().map(|voter| voter.power).sum();
         if remaining * 3 > self.total * 2 {
-            return Verdict::Safe;
+            let departing = self.departing.as_deref().filter(|_| candidate.voting_state == VotingState::InSync);
+            return departing.map_or(Verdict::Safe, |departing| self.may_leave_during_restart(departing, Some(name)));
         }
         if candidate.power * 3 >= self.total {
             let message = format!(

@@ -34,6 +34,8 @@ pub struct Membership {
     pub validators: Vec<String>,
     /// The `Validator` that is to leave the chain now.
     pub leaves: Option<String>,
+    /// The node of the `Validator` that is leaving the chain, or is to leave it now.
+    pub departing: Option<String>,
     /// The `BizraNode` to delete.
     pub node_to_delete: Option<String>,
     /// Why scaling is not complete yet.
@@ -151,7 +153,9 @@ impl View<'_> {
         } else if let Some(name) = next_to_leave {
             // The quorum does not depend on a validator that has not joined yet.
             let node = self.validator(name).map_or(name.as_str(), replacement::present);
-            let verdict = if self.power(name) == 0 { Verdict::Safe } else { census.may_leave(node) };
+            let stopped = self.network.status.as_ref().and_then(|status| Some(status.permit.as_ref()?.node.as_str()));
+            let verdict =
+                if self.power(name) == 0 { Verdict::Safe } else { census.may_leave_during_restart(node, stopped) };
             match verdict {
                 Verdict::Safe => {
                     membership.leaves = Some(name.clone());
@@ -170,6 +174,9 @@ impl View<'_> {
             let joins = || Reason::new(Code::ScalingUp, format!("adding Validator {next}"));
             membership.waiting = Some(not_ready.unwrap_or_else(joins));
         }
+
+        let departing = leaving.or(membership.leaves.as_ref()).and_then(|name| self.validator(name));
+        membership.departing = departing.map(|validator| replacement::present(validator).to_owned());
 
         // The node of a departing validator is managed normally until its Validator is gone.
         for name in surplus.into_iter().rev() {

@@ -198,3 +198,25 @@ fn a_silent_surplus_node_is_deleted_once_the_verified_set_lacks_its_key() {
         assert_eq!(of(4, &observed).node_to_delete.as_deref(), deleted);
     }
 }
+
+#[test]
+fn a_departure_and_a_restart_do_not_take_the_quorum_together() {
+    let mut observed = world(7, 7);
+    let mut network = network_of(7);
+    network.spec.template.image.tag = Some("next".to_owned());
+    // This node is down and needs no update.
+    let decide = |network: &Network, observed: &Observed| plan(network, observed, &default_image()).unwrap();
+    let target = decide(&network, &observed).roll.unwrap().rollout.target;
+    observed.nodes[1].annotations_mut().insert(crate::resources::labels::TEMPLATE_REVISION.to_owned(), target);
+    observed.pods[1].status = None;
+    let permit = decide(&network, &observed).roll.unwrap().permit.unwrap();
+    assert_eq!(permit.node, "demo-v0");
+
+    network.spec.validators = 6;
+    let both = decide(&network, &observed);
+    assert_eq!(both.membership.leaves.as_deref(), Some("demo-v6"));
+    assert_eq!(both.roll.unwrap().permit.unwrap().node, "demo-v6");
+
+    network.status.get_or_insert_default().permit = Some(permit);
+    assert_eq!(decide(&network, &observed).membership.leaves, None);
+}

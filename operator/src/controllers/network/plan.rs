@@ -146,6 +146,7 @@ pub fn plan(network: &Network, observed: &Observed, default_image: &ImageSpec) -
     } else {
         planner.plan.concentration =
             census.as_ref().and_then(|census| placement::concentration(census, &observed.pods));
+        let census = census.map(|census| census.with_departing(planner.plan.membership.departing.clone()));
         planner.run(default_image, census.as_ref())?;
         planner.hibernate();
         planner.pause();

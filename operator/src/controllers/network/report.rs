@@ -176,8 +176,9 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
     conditions.set(condition::READY, ConditionStatus::from(is_ready), &reason);
     let own_nodes = || validators.iter().filter_map(|validator| validator.node);
     let refused = failure.and_then(ReconcileError::refusal).map(refused).or_else(|| rejected_pod(own_nodes()));
-    let needs_help = !is_ready && plan.hibernated.is_none();
-    let faults = if needs_help { stalls::all(network, observed, &validators) } else { Vec::new() };
+    let mut faults = stalls::all(network, observed, &validators);
+    // A node stays ready while a change to its configuration is rejected.
+    faults.retain(|fault| plan.hibernated.is_none() && (!is_ready || fault.code == Code::WriteRefused));
     conditions.set_progress(&ReconcileProgress {
         ready: is_ready,
         reason: &reason,

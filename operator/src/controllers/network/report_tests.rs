@@ -353,3 +353,12 @@ fn a_stalled_rollout_does_not_hide_why_a_validator_is_down() {
     assert_eq!(stall.code, Code::CanaryFailed);
     assert!(stall.message.contains("; also, BizraNode demo-v3"), "{stall:?}");
 }
+
+#[test]
+fn a_rejected_write_of_a_ready_validator_stalls_the_network() {
+    let mut nodes: Vec<BizraNode> = (0..4).map(|ordinal| node_with_status(ordinal, "True", "InSync", 99)).collect();
+    let mut stalled = condition_json("Stalled", "True", "WriteRefused");
+    stalled["observedGeneration"] = json!(1);
+    nodes[3].status.as_mut().unwrap().conditions.push(serde_json::from_value(stalled).unwrap());
+    assert_eq!(condition(&status_of(nodes), condition::STALLED), "True/WriteRefused");
+}

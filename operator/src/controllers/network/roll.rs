@@ -119,20 +119,28 @@ pub fn decide(
         is_halted && runs && old.rollout.failed_revision.as_ref().is_none_or(|known| known.revision != failed.revision)
     };
     roll.rollout.failed.take_if(is_excused);
-    if roll.permit.is_none() {
+    if roll.permit.is_none() && !repair_yields(&roll.rollout, &old, &members, observed.now) {
         let deadline = i64::from(network.spec.update_deadline_seconds);
-        roll.permit = permit_repair(census, &members, observed.now, deadline);
+        roll.permit = permit_repair(&roll.rollout, census, &members, observed.now, deadline);
     }
     let is_outage = is_halted && suspension.is_none();
     let mut outage = if is_outage { outage::decide(&roll, network, observed, &members) } else { Outage::default() };
     match (&roll.permit, outage.wait) {
         (None, Some(wait)) => roll.progress = wait,
         (None, None) => choose(&mut roll, network, observed, census, &members, suspension),
+        (Some(permit), _) if permit.purpose != PermitPurpose::Change => {
+            let message = format!("the rollout continues after the repair of {}", permit.node);
+            let repair = Reason::new(Code::RevisionPending, message);
+            choose(&mut roll, network, observed, census, &members, Some(suspension.unwrap_or(&repair)));
+        }
         (Some(_), _) => {}
     }
     // A newly granted permit is acted on only once it is in the status.
     let permit = roll.permit.clone().filter(|permit| old.permit.as_ref() == Some(permit));
     outage.updates.extend(permit.map(|permit| (permit.node, permit.revision)));
+    if suspension.is_none() {
+        withdraw_abandoned_images(&roll, &members, &mut outage.updates);
+    }
     // If no revision has ever worked and no node votes, a mistyped first image is corrected on all nodes at once.
     if (census.any_node_votes() || roll.rollout.good.is_some() || roll.rollout.failed.is_some())
         && !planted::is(Bug::PermitIgnored)
@@ -152,6 +160,28 @@ pub fn decide(
         roll.progress = Progress::Stalled(refusal);
     }
     Ok(roll)
+}
+
+/// Returns nodes to the good revision if the spec changed during their trial and the next trial is not theirs. No
+/// deadline applies to them any more, so they could stay down beside the next node on trial.
+fn withdraw_abandoned_images(roll: &Roll, members: &[Member<'_>], updates: &mut BTreeMap<String, String>) {
+    let Roll { rollout, permit, .. } = roll;
+    let (Some(good), Some(good_image)) = (&rollout.good, rollout.good_image()) else { return };
+    for member in members.iter().filter(|member| rollout.is_on_trial() && member.assigned != rollout.target) {
+        let Some(source) = member.source else { continue };
+        let image = &source.spec.template.image;
+        let is_unused = member.pod_is_current() == Some(false) && !member.runs_image(image);
+        if image == good_image || !(is_unused || member.is_failing()) {
+            continue;
+        }
+        let has_turn = members.iter().any(|other| {
+            other.source.is_some_and(|own| own.metadata.name == source.metadata.name)
+                && (updates.contains_key(&other.name) || permit.as_ref().is_some_and(|held| held.node == other.name))
+        });
+        if !has_turn {
+            updates.insert(member.name.clone(), good.clone());
+        }
+    }
 }
 
 /// Keeps, releases or fails the active permit.
@@ -196,8 +226,8 @@ fn settle_permit(
         roll.permit = Some(permit);
         return;
     }
-    // If the rollback fails too, keep the original failure.
-    if member.source.is_some() && permit.revision == roll.rollout.target {
+    // If the rollback fails too, keep the original failure. A node that never got the revision has not tested it.
+    if member.was_given(&permit.revision) && permit.revision == roll.rollout.target {
         roll.rollout.fail(&member.name, &member.last_seen());
     }
 }
@@ -216,9 +246,25 @@ fn settle_repair(member: &Member<'_>, permit: Permit, now: Timestamp) -> Option<
     stays.then_some(permit)
 }
 
+/// True if a repair has had its turn while a stopped node waits for an update. A repair whose eviction is blocked would
+/// otherwise take every permit.
+fn repair_yields(rollout: &Rollout, old: &NetworkStatus, members: &[Member<'_>], now: Timestamp) -> bool {
+    let waits = |member: &Member<'_>| {
+        !member.runs() && member.awaited_repair().is_none() && member.assigned != member.destination(rollout)
+    };
+    old.permit.as_ref().is_some_and(|permit| permit.purpose != PermitPurpose::Change && now >= permit.expires_at.0)
+        && members.iter().any(waits)
+}
+
 /// Grants a permit for the next allowed repair. Repairs precede updates, because an update may be waiting for that
 /// node.
-fn permit_repair(census: &Census, members: &[Member<'_>], now: Timestamp, deadline: i64) -> Option<Permit> {
+fn permit_repair(
+    rollout: &Rollout,
+    census: &Census,
+    members: &[Member<'_>],
+    now: Timestamp,
+    deadline: i64,
+) -> Option<Permit> {
     let may = |member: &&Member<'_>, repair: &Repair| match repair.action {
         RepairAction::Restart => census.may_stop(&member.name) == Verdict::Safe,
         RepairAction::Resync | RepairAction::NewVolume | RepairAction::NewKeys => {
@@ -234,11 +280,13 @@ fn permit_repair(census: &Census, members: &[Member<'_>], now: Timestamp, deadli
         .filter_map(|member| Some((member, member.awaited_repair()?)))
         .find(|(member, repair)| may(member, repair))?;
     let expires_at = later(now, PERMIT_SECONDS);
+    // A new volume would never sync with a revision that is being rolled back.
+    let rolls_back = repair.action == RepairAction::NewVolume && rollout.rollback().is_some();
     Some(Permit {
         purpose: purpose_of(repair.action),
         node: member.name.clone(),
         pod_uid: repair.pod_uid.clone(),
-        revision: member.assigned.clone(),
+        revision: if rolls_back { member.destination(rollout) } else { member.assigned.clone() },
         expires_at: Time(expires_at),
         deadline_at: Time(later(expires_at, deadline)),
     })

@@ -19,6 +19,8 @@ use crate::{
     },
 };
 
+#[path = "roll/interrupted_tests.rs"]
+mod interrupted;
 #[path = "roll/rejected_tests.rs"]
 mod rejected;
 #[path = "roll/replaced_tests.rs"]

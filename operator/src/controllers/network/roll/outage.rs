@@ -13,7 +13,10 @@ use super::{Member, Progress, Roll, canary, later};
 use crate::{
     api::{Code, Network, PermitPurpose},
     controllers::network::observe::Observed,
-    domain::{conditions::Reason, quorum},
+    domain::{
+        conditions::{Reason, rejected_pod},
+        quorum,
+    },
     planted::{self, Bug},
     resources::{node::image_reference, pod},
 };
@@ -37,13 +40,13 @@ impl Member<'_> {
         self.pod.is_some_and(quorum::container_runs)
     }
 
-    /// True if the API server rejects the node's pod, or something that the pod needs.
+    /// True if the API server rejects the node's next pod, or something that the pod needs.
     fn is_rejected(&self) -> bool {
         let is_current = |generation| generation == self.node.metadata.generation;
-        self.pod.is_none()
-            && self
-                .ready()
-                .is_some_and(|ready| ready.reason == Code::WriteRefused && is_current(ready.observed_generation))
+        if self.pod.is_some() {
+            return rejected_pod([self.node]).is_some();
+        }
+        self.ready().is_some_and(|ready| ready.reason == Code::WriteRefused && is_current(ready.observed_generation))
     }
 
     /// True if the node's current pod runs and has not restarted.
@@ -53,7 +56,7 @@ impl Member<'_> {
     }
 
     /// True if a container of the node's current pod cannot start or keeps exiting.
-    fn is_failing(&self) -> bool {
+    pub(super) fn is_failing(&self) -> bool {
         let Some(pod) = self.pod else { return false };
         let Some(status) = pod.status.as_ref().filter(|_| self.pod_is_current() == Some(true)) else { return false };
         status.init_container_statuses.iter().chain(&status.container_statuses).flatten().any(has_failed)
@@ -78,7 +81,9 @@ fn first_to_try<'a>(roll: &'a Roll, members: impl Iterator<Item = &'a Member<'a>
     if let Some(permit) = roll.permit.as_ref().filter(|permit| permit.purpose == PermitPurpose::Change) {
         return Some(&permit.node);
     }
-    let has_good_image = |member: &Member<'_>| roll.rollout.good_image() == Some(&member.node.spec.template.image);
+    let has_good_image = |member: &Member<'_>| {
+        roll.rollout.good_image().is_some_and(|good| *good == member.node.spec.template.image && member.runs_image(good))
+    };
     let stopped = members.filter(|member| !member.runs());
     let first = stopped.min_by_key(|member| (has_good_image(member), !member.is_failing(), !member.is_rejected()))?;
     Some(&first.name)

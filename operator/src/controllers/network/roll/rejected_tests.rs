@@ -61,3 +61,18 @@ fn a_node_without_a_pod_needs_no_canary_for_its_present_image() {
     world.network.spec.template.pod.labels.insert("team".to_owned(), "ledger".to_owned());
     assert_eq!(world.decide().permit.map(|permit| permit.node).as_deref(), Some("demo-v3"));
 }
+
+#[test]
+fn a_node_whose_rollback_is_rejected_also_tries_the_next_image() {
+    let mut world = World::new();
+    crash(&mut world, 2);
+    world.observed.pods[2].annotations_mut().insert(labels::IMAGE.to_owned(), "bizra:broken".to_owned());
+    world.report(2, "rolled-back");
+    let stalled =
+        json!({"type": "Stalled", "status": "True", "reason": "PodRejected", "message": "", "lastTransitionTime": now()});
+    world.observed.nodes[2].status.as_mut().unwrap().conditions = vec![serde_json::from_value(stalled).unwrap()];
+    reject(&mut world, 0..1);
+    world.image("next");
+    world.decide();
+    assert_eq!(world.tags(), ["dev", "dev", "next", "dev"]);
+}

@@ -9,7 +9,7 @@ use super::protection::is_closed;
 use crate::lifecycle::{
     administrator::SETTING,
     api::{is_terminating, items, name, of, text, uid},
-    operations::{Operation, Role},
+    operations::{CRASHING, Operation, Role},
     simulation::{Process, Simulation},
 };
 
@@ -127,7 +127,8 @@ fn node_gaps(actual: &Simulation, role: Role) -> Vec<Gap> {
 
 /// Whether even a correct operator may be unable to close this gap while the fault lasts. A lost or drained host
 /// excuses nothing, because there are spare hosts.
-fn can_cause(fault: Operation, role: Role, gap: &Gap, network: &Value) -> bool {
+fn can_cause(fault: Operation, role: Role, gap: &Gap, actual: &Simulation) -> bool {
+    let network = &actual.objects[Role::Validator.owner()];
     let is_rollout = matches!(gap, Gap::Outdated(_) | Gap::ImageNotInherited(_));
     let needs_pod = !matches!(gap, Gap::Missing(_) | Gap::SmallVolumes(_) | Gap::Disconnected(_));
     let is_of_gateway = matches!(gap, Gap::GatewayDown | Gap::ServiceClosed);
@@ -139,7 +140,13 @@ fn can_cause(fault: Operation, role: Role, gap: &Gap, network: &Value) -> bool {
                 || (is_rollout && role == Role::Validator)
                 || (is_canary && is_of_nodes)
         }
-        Operation::ForeignBudget => is_rollout || matches!(gap, Gap::TerminatingVolumes(_)),
+        Operation::ForeignBudget => {
+            // A budget also protects a crashing pod from its rollback, for which scaling and replacements may wait.
+            let crashes = of(&actual.objects, "pods").any(|pod| {
+                Role::of(name(pod)) == Some(role) && text(pod, "/spec/containers/0/image").ends_with(CRASHING)
+            });
+            is_rollout || matches!(gap, Gap::TerminatingVolumes(_)) || (crashes && is_of_nodes)
+        }
         Operation::RemoveCertificate => is_of_gateway,
         Operation::RemoveOwnerSeed => {
             (role == Role::Validator && is_of_nodes) || matches!(gap, Gap::ImageNotInherited(_))
@@ -187,7 +194,7 @@ pub(crate) fn unexplained(actual: &Simulation, gaps: &Gaps, faults: &[Operation]
         let owner = &actual.objects[role.owner()];
         let waits_for_network =
             matches!(gap, Gap::ImageNotInherited(_)) || is_stalled_with(owner, &["its certificate"]);
-        let mut causes = faults.iter().filter(|fault| can_cause(**fault, *role, gap, network)).peekable();
+        let mut causes = faults.iter().filter(|fault| can_cause(**fault, *role, gap, actual)).peekable();
         let why = if causes.peek().is_none() {
             "no fault explains it"
         } else if is_stalled(owner)
