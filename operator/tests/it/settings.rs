@@ -13,6 +13,7 @@ use bizra_test_kubernetes::{
 use k8s_openapi::api::{
     apps::v1::Deployment,
     core::v1::{ConfigMap, PersistentVolumeClaim, Pod, ResourceQuota, Service},
+    storage::v1::StorageClass,
 };
 use kube::{
     ResourceExt as _,
@@ -246,4 +247,41 @@ async fn inherited_metadata_is_added_changed_and_removed_without_restarting_a_no
     let reserved = Patch::Merge(json!({"spec": {"inheritedMetadata": {"labels": {"app.kubernetes.io/name": "a"}}}}));
     let error = scenario.api::<Network>().patch("demo", &PatchParams::default(), &reserved).await.unwrap_err();
     assert!(error.to_string().contains("set by the operator"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_volume_grows_while_its_pod_is_rejected() {
+    let scenario = Scenario::new("grow-rejected").await;
+    let class = json!({
+        "metadata": {"name": "grow-rejected"}, "provisioner": "test.bizra.io/none", "allowVolumeExpansion": true,
+    });
+    let classes = kube::Api::<StorageClass>::all(scenario.admin.clone());
+    classes.create(&PostParams::default(), &serde_json::from_value(class).unwrap()).await.unwrap();
+    let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
+    let _operator = scenario.operator();
+    let storage = json!({"className": "grow-rejected", "size": "1Gi"});
+    scenario.create_network("demo", json!({"chainId": "demo-1", "storage": storage})).await;
+    scenario.wait_for_condition("demo", condition::READY, "True", None).await;
+
+    let (quotas, pods) = (scenario.api::<ResourceQuota>(), scenario.api::<Pod>());
+    let quota = json!({"metadata": {"name": "none"}, "spec": {"hard": {"pods": "0"}}});
+    quotas.create(&PostParams::default(), &serde_json::from_value(quota).unwrap()).await.unwrap();
+    let used = Patch::Merge(json!({"status": {"hard": {"pods": "0"}, "used": {"pods": "4"}}}));
+    quotas.patch_status("none", &PatchParams::default(), &used).await.unwrap();
+    eventually("the quota takes effect", || async {
+        let pod = json!({"metadata": {"name": "a"}, "spec": {"containers": [{"name": "a", "image": "a"}]}});
+        let dry_run = PostParams { dry_run: true, ..PostParams::default() };
+        pods.create(&dry_run, &serde_json::from_value(pod).unwrap()).await.err().map(drop).ok_or("not yet")
+    })
+    .await;
+    pods.delete("demo-v0", &DeleteParams::default()).await.unwrap();
+    scenario.wait_for_node("demo-v0", condition::READY, "False", "WriteRefused").await;
+
+    change(&scenario, json!({"storage": {"size": "2Gi"}})).await;
+    eventually("the PVC requests the new size", || async {
+        let claim = scenario.api::<PersistentVolumeClaim>().get("demo-v0-data").await.unwrap();
+        let size = claim.spec.unwrap().resources.unwrap().requests.unwrap()["storage"].0.clone();
+        if size == "2Gi" { Ok(()) } else { Err(size) }
+    })
+    .await;
 }

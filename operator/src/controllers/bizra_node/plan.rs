@@ -211,9 +211,9 @@ impl Planner<'_> {
             self.retire_replaced(&successor);
             return self.service();
         }
-        let Some(volume_id) = self.claim(&chain_id)? else { return Ok(()) };
         let (network, defaults) = (self.observed.network.as_ref(), &self.observed.default_pull_secrets);
         let secrets = pull_secrets::of_node(self.node, network, default_image, defaults);
+        let Some(volume_id) = self.claim(&chain_id, &secrets)? else { return Ok(()) };
         let Some(config) = self.config(&volume_id, &secrets)? else { return Ok(()) };
         if let (Some(reason), Some(pod)) = (history::last_copy(self.node, self.observed), &self.observed.pod) {
             // The pod is never replaced, but it must learn of the new peer that is to copy its blocks.

@@ -16,6 +16,8 @@ use crate::{
     probe::ReportedStatus,
 };
 
+#[path = "deleted_volume_tests.rs"]
+mod deleted_volume;
 #[path = "replaced_tests.rs"]
 mod replaced;
 #[path = "requested_image_tests.rs"]

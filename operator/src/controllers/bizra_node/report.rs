@@ -317,7 +317,7 @@ fn readiness(node: &BizraNode, observed: &Observed, plan: &Plan) -> (ConditionSt
         return (ConditionStatus::False, Reason::new(Code::InvalidKeyReport, why.clone()));
     }
     if let Some(reason) = pod_failure(pod) {
-        return (ConditionStatus::False, reason);
+        return (ConditionStatus::False, with_host(reason, pod));
     }
     match &observed.reported {
         ReportedStatus::Unasked => {
@@ -328,6 +328,15 @@ fn readiness(node: &BizraNode, observed: &Observed, plan: &Plan) -> (ConditionSt
         }
         ReportedStatus::Status(polled) => reported_readiness(node, observed.network.as_ref(), polled, pod, plan),
     }
+}
+
+/// Names the host of a starting pod. If that host fails, the pod's status shows no other sign of it.
+fn with_host(reason: Reason, pod: &Pod) -> Reason {
+    let host = hosts::host(pod);
+    if host.is_empty() || !matches!(reason.code, Code::PodPending | Code::KeyPending | Code::WaitingForGenesis) {
+        return reason;
+    }
+    Reason::new(reason.code, format!("{} (host {host})", reason.message))
 }
 
 fn terminating(pod: &Pod, now: Timestamp) -> String {

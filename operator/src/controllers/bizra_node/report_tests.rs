@@ -252,3 +252,10 @@ fn new_blocks_are_progress_only_while_the_node_catches_up() {
         assert_eq!(is_true(&node.status.unwrap().conditions, condition::STALLED), stalls, "{sync_state:?} {blocks}");
     }
 }
+
+#[test]
+fn a_starting_node_names_its_host() {
+    let mut observed = observed_with(None, ReportedStatus::Unasked);
+    observed.pod.as_mut().unwrap().spec.as_mut().unwrap().node_name = Some("worker-3".to_owned());
+    assert!(ready_of(&observed).ends_with("its certificate (host worker-3)"));
+}

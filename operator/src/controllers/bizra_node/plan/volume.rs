@@ -20,7 +20,9 @@ use crate::{
     resources::{
         claim, controlled_by,
         growth::{self, Growth, Shortage, VolumeUsage},
-        labels, names, pod,
+        labels, names,
+        node::image_reference,
+        pod,
     },
     runtime::{Manifest, Write},
 };
@@ -46,7 +48,7 @@ fn is_empty_and_outdated(existing: &PersistentVolumeClaim, storage: &StorageSpec
 
 impl Planner<'_> {
     /// The PVC's UID, if the node may use the volume.
-    pub(super) fn claim(&mut self, chain_id: &str) -> Result<Option<String>, ReconcileError> {
+    pub(super) fn claim(&mut self, chain_id: &str, secrets: &[String]) -> Result<Option<String>, ReconcileError> {
         let network = self.node.spec.network_ref.name.clone();
         let storage = &self.node.spec.template.storage;
         let Some(existing) = &self.observed.claim else {
@@ -99,6 +101,15 @@ impl Planner<'_> {
         let is_unusable = existing.metadata.deletion_timestamp.is_some() || claim::is_lost(existing);
         if is_unusable && history::last_copy(self.node, self.observed).is_none() {
             self.replace_volume(existing);
+            // A validator may wait long for its permit. It votes until then, so it needs new peers and fences.
+            if let Some(pod) = self.observed.pod.as_ref().filter(|pod| quorum::container_runs(pod))
+                && self.plan.steps.is_empty()
+                && pod.metadata.deletion_timestamp.is_none()
+                && ownership(&pod.metadata, self.node) == Ownership::Ours
+                && self.config(&existing.uid().unwrap_or_default(), secrets)?.is_some()
+            {
+                self.touch(pod);
+            }
             return Ok(None);
         }
         self.label_with_genesis(existing);
@@ -155,7 +166,8 @@ impl Planner<'_> {
             self.replace_validators_volume(existing, key_rotator);
             return;
         }
-        if !self.observed.is_full_node(self.node) {
+        let is_replaceable = self.observed.is_full_node(self.node) || (is_terminating && self.is_failed_pool_node());
+        if !is_replaceable {
             if is_terminating {
                 self.wait(
                     Code::VolumeTerminating,
@@ -186,6 +198,19 @@ impl Planner<'_> {
             Code::VolumeReplaced,
             "the volume is lost; the node gets a new one and resyncs the chain from its peers",
         );
+    }
+
+    /// True for a pool node that has not started with an image that its spec no longer has, and whose blocks are not
+    /// needed. It never reports that it has no power, because no new pod can mount a deleted PVC.
+    fn is_failed_pool_node(&self) -> bool {
+        let (observed, template) = (self.observed, &self.node.spec.template);
+        let wanted = image_reference(&template.image);
+        let stopped = observed.pod.as_ref().filter(|pod| !quorum::container_runs(pod));
+        stopped.and_then(pod::image).is_some_and(|image| image != wanted)
+            && self.node.labels().contains_key(labels::POOL)
+            && observed.follows(self.node)
+            && !self.has_power()
+            && !history::keeps_old_database(self.node, observed)
     }
 
     /// Replaces a validator's volume. Its pod is evicted only with a permit, even when it is not running, because its
