@@ -78,6 +78,8 @@ pub const INHERITED_ANNOTATIONS: &str = "bizra.io/inherited-annotations";
 pub const ASKED_STORAGE: &str = "bizra.io/asked-storage";
 /// Annotation of the PVC of a replaced pool node: the time at which its host was lost.
 pub const LOST_AT: &str = "bizra.io/lost-at";
+/// Annotation of the PVC of a node that its pool has removed as surplus.
+pub const SURPLUS: &str = "bizra.io/surplus";
 /// Annotation of a Network, followed by the name of a Validator that is being recreated: that Validator's spec.
 pub const SAVED_SPEC_PREFIX: &str = "recreate.bizra.io/";
 /// Annotation: hash of the last applied manifest.

@@ -134,6 +134,14 @@ impl Member<'_> {
     }
 }
 
+/// True if the node has the last copy of a block, or the last one that is in sync. The hosts of the others may be lost,
+/// and their replacements then need this node.
+fn is_last_source(keeper: &Keeper, keepers: &[&Keeper]) -> bool {
+    let mut copies = keepers.to_vec();
+    copies.retain(|other| keeper.is_synced != Some(true) || other.is_synced == Some(true));
+    keeper.has_last_copy(&copies)
+}
+
 struct Planner<'a> {
     pool: &'a NodePool,
     observed: &'a Observed,
@@ -308,7 +316,8 @@ impl<'a> Planner<'a> {
             return Ok(());
         }
         // The node may have returned between the marking of its PVC and its deletion.
-        self.plan.steps.extend(roster::mark(self.observed, name, None).map(|write| Step { write, event: None }));
+        let unmark = roster::mark(self.observed, name, None).or_else(|| roster::mark_surplus(self.observed, name, false));
+        self.plan.steps.extend(unmark.map(|write| Step { write, event: None }));
         let desired = node_builder::member(self.pool, &self.name, &self.namespace, name, template, default_image)?;
         if let Some(write) = needs_apply(live, &desired)? {
             let event = live.is_none().then(|| Reason::new(Code::NodeCreated, format!("created BizraNode {name}")));
@@ -340,7 +349,7 @@ impl<'a> Planner<'a> {
                 continue;
             }
             let keeper = remaining.iter().find(|keeper| keeper.name == *name).filter(|_| !wanted.is_empty());
-            if let Some(oldest) = keeper.filter(|keeper| keeper.has_last_copy(&remaining)).map(|keeper| keeper.oldest) {
+            if let Some(oldest) = keeper.filter(|keeper| is_last_source(keeper, &remaining)).map(|keeper| keeper.oldest) {
                 let message = format!(
                     "cannot remove {name}, because no other node keeps the history from block {oldest}; wait until an archive has replayed it, or confirm with `kubectl delete bizranode {name}`, which keeps the PVC"
                 );
@@ -360,6 +369,8 @@ impl<'a> Planner<'a> {
                         );
                         Reason::new(Code::NodeReplaced, message)
                     } else {
+                        let mark = roster::mark_surplus(observed, name, true);
+                        steps.extend(mark.map(|write| Step { write, event: None }));
                         Reason::new(Code::NodeRemoved, format!("deleted BizraNode {name}; its PVC {claim} is kept"))
                     };
                     steps.push(Step { write: Write::delete(member.node), event: Some(event) });

@@ -417,3 +417,26 @@ fn a_pool_gets_the_networks_image_once_a_validator_is_in_sync_with_it() {
         assert_eq!(reconcile(&mut pool, &mut observed), expected);
     }
 }
+
+#[test]
+fn a_revision_is_not_rolled_back_while_the_previous_pod_cannot_be_evicted() {
+    let mut pool = pool(&json!({}));
+    let mut observed = pool_observed(&pool, 0..1);
+    pool.spec.template.image.tag = Some("next".to_owned());
+    assert_eq!(reconcile(&mut pool, &mut observed), "/next");
+    mark_in_sync(&mut observed, "readers-0");
+    node_of(&mut observed, "readers-0").status.as_mut().unwrap().conditions[1].status = "False".to_owned();
+    observed.now += SignedDuration::from_secs(301);
+    assert_eq!(reconcile(&mut pool, &mut observed), "/next");
+}
+
+#[test]
+fn scaling_down_keeps_the_only_copy_that_is_in_sync() {
+    let pool = pool(&json!({"replicas": 1}));
+    let mut observed = pool_observed(&pool, 0..2);
+    for (first, removed) in [(Some(true), 1), (None, 0)] {
+        let keeper = |(node, is_synced)| Keeper { is_synced, height: 900, ..Keeper::of(node) };
+        observed.keepers = observed.nodes.iter().zip([first, Some(true)]).map(keeper).collect();
+        assert_eq!(plan_of(&pool, &observed).steps.len(), removed);
+    }
+}

@@ -110,3 +110,22 @@ fn a_node_that_is_down_on_a_new_template_is_not_up_to_date_and_stalls_its_pool()
     assert_eq!(condition(&late, condition::UP_TO_DATE), "False/RevisionPending");
     assert_eq!(condition(&late, condition::STALLED), "True/ErrImagePull");
 }
+
+#[test]
+fn the_stall_of_one_node_does_not_hide_that_of_another() {
+    let pool = pool(&json!({"replicas": 2}));
+    let mut observed = pool_observed(&pool, 0..2);
+    let faults = [("Unschedulable", "no host"), ("WriteRefused", "exceeded quota")];
+    for (node, (reason, message)) in observed.nodes.iter_mut().zip(faults) {
+        let stalled = json!({
+            "type": "Stalled", "status": "True", "reason": reason, "message": message,
+            "observedGeneration": node.metadata.generation, "lastTransitionTime": observed.now,
+        });
+        let conditions = &mut node.status.as_mut().unwrap().conditions;
+        conditions[0].status = "False".to_owned();
+        conditions.push(serde_json::from_value(stalled).unwrap());
+    }
+    let status = status_of(&pool, &observed);
+    let message = &find(&status.conditions, condition::STALLED).unwrap().message;
+    assert_eq!(message, "BizraNode readers-0: no host; also, BizraNode readers-1: exceeded quota");
+}

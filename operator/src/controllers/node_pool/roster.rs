@@ -80,6 +80,13 @@ pub fn mark(observed: &Observed, node: &str, loss: Option<&Loss>) -> Option<Writ
     Some(Write::merge(claim, json!({"metadata": {"annotations": {labels::LOST_AT: since}}})))
 }
 
+/// The write that records on the node's PVC whether the pool has removed the node as surplus.
+pub fn mark_surplus(observed: &Observed, node: &str, is_surplus: bool) -> Option<Write> {
+    let claim = named(&observed.claims, &names::claim(node))?;
+    let patch = json!({"metadata": {"annotations": {labels::SURPLUS: is_surplus.then_some("true")}}});
+    (claim.annotations().contains_key(labels::SURPLUS) != is_surplus).then(|| Write::merge(claim, patch))
+}
+
 /// Names of the desired nodes, by ordinal.
 pub fn names(pool: &NodePool, observed: &Observed) -> Vec<String> {
     let name = pool.name_any();
@@ -125,7 +132,11 @@ pub fn names(pool: &NodePool, observed: &Observed) -> Vec<String> {
             && !is_marked(observed, &node)
             && !pod_of(observed, &node).is_some_and(hosts::is_unreachable)
     };
-    for ordinal in (0..).filter(is_free) {
+    // A node that a user has deleted returns first, because its volume may have the only copy of recent blocks.
+    let in_use = observed.claims.iter().filter(|claim| !claim.annotations().contains_key(labels::SURPLUS));
+    let in_use: BTreeSet<i32> =
+        in_use.filter_map(|claim| names::ordinal(&name, names::node_of_claim(&claim.name_any())?)).collect();
+    for ordinal in in_use.into_iter().chain(0..).filter(is_free) {
         if ordinals.len() >= usize::try_from(pool.spec.replicas).unwrap_or(0) {
             break;
         }

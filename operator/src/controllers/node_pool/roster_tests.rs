@@ -138,3 +138,16 @@ fn a_lost_node_is_kept_until_its_replacement_has_run_and_its_volume_is_then_not_
     (observed.nodes, observed.pods) = (Vec::new(), Vec::new());
     assert_eq!(names(&one, &observed), ["readers-1"], "a pool that is applied again");
 }
+
+#[test]
+fn a_deleted_node_returns_with_its_own_volume_and_not_with_a_surplus_one() {
+    let one = pool(&json!({"replicas": 1}));
+    let mut observed = pool_observed(&one, 0..2);
+    observed.claims = ["readers-1", "readers-2"].map(bound_claim).into();
+    let first = plan(&one, &observed, &default_image()).unwrap().steps.remove(0).write;
+    let Write::Merge { patch, .. } = &first else { panic!("{first:?}") };
+    observed.claims[0].metadata.annotations = serde_json::from_value(patch["metadata"]["annotations"].clone()).unwrap();
+    (observed.nodes, observed.pods) = (Vec::new(), Vec::new());
+    assert_eq!(names(&one, &observed), ["readers-2"]);
+    assert_eq!(names(&pool(&json!({"replicas": 3})), &observed), ["readers-0", "readers-1", "readers-2"]);
+}

@@ -19,6 +19,13 @@ use crate::{
 };
 
 impl Member<'_> {
+    /// True if the node still runs its previous pod, for example because a budget blocks the eviction. It has not tried
+    /// its revision then, and reports the cause itself.
+    fn runs_previous_pod(&self) -> bool {
+        let up_to_date = self.node.status.as_ref().and_then(|status| find(&status.conditions, condition::UP_TO_DATE));
+        self.runs() && up_to_date.is_some_and(|found| found.status != "True")
+    }
+
     /// True if the node may take any time to sync with a working template: it is new, or it is catching up.
     fn may_be_slow(&self) -> bool {
         self.node.status.as_ref().is_none_or(|status| {
@@ -69,7 +76,7 @@ impl Planner<'_> {
             rollout.note_in_sync(&member.name, &member.assigned);
         }
         let deadline = SignedDuration::from_secs(i64::from(network.spec.update_deadline_seconds));
-        let overdue = members.iter().filter(|member| {
+        let overdue = members.iter().filter(|member| !member.runs_previous_pod()).filter(|member| {
             member.assigned == rollout.target && !member.is_in_place() && member.late_for(self.observed.now) > deadline
         });
         if let Some(late) = overdue.min_by_key(|member| member.may_be_slow())
