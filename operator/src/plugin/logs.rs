@@ -2,7 +2,7 @@
 
 use futures::{
     AsyncBufReadExt as _, StreamExt as _, TryStreamExt as _,
-    future::try_join_all,
+    future::join_all,
     stream::{BoxStream, select_all},
 };
 use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
@@ -49,12 +49,14 @@ pub struct Line {
 }
 
 /// Passes the log lines of a network's nodes, or of one node, to `take`, sorted by time or, when following, in order of
-/// arrival. Stops when `take` returns `false`.
+/// arrival. Stops when `take` returns `false`. Passes each log that cannot be opened to `warn`, and fails only if no
+/// other can be.
 pub async fn logs(
     client: &Client,
     (namespace, target): (&str, &Reference),
     selection: Selection,
     mut take: impl FnMut(&Line) -> bool,
+    mut warn: impl FnMut(String),
 ) -> Result<(), CommandError> {
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
     let (name, mut names) = (&target.name, Vec::new());
@@ -83,7 +85,7 @@ pub async fn logs(
             Ok(stream) => stream,
             // Its container has not started yet, or has no previous one.
             Err(kube::Error::Api(status)) if status.code == 400 => return Ok(None),
-            Err(error) => return Err(error),
+            Err(error) => return Err((name, error)),
         };
         let lines = stream.lines().filter_map(move |line| {
             let read = line.ok().and_then(|line| read(&name, &line));
@@ -91,7 +93,20 @@ pub async fn logs(
         });
         Ok(Some(lines.boxed()))
     });
-    let streams: Vec<BoxStream<'_, _>> = try_join_all(opened).await?.into_iter().flatten().collect();
+    let (mut streams, mut failure) = (Vec::<BoxStream<'_, _>>::new(), None);
+    for outcome in join_all(opened).await {
+        match outcome {
+            Ok(stream) => streams.extend(stream),
+            Err((node, error)) => {
+                let error = CommandError::Api(error);
+                warn(format!("cannot read the log of {node}: {error}"));
+                failure = Some(error);
+            }
+        }
+    }
+    if let Some(error) = failure.filter(|_| streams.is_empty()) {
+        return Err(error);
+    }
     let mut lines = select_all(streams);
     if follow {
         while let Some(line) = lines.try_next().await? {

@@ -17,7 +17,7 @@ use super::{
     ask::{describe_error, fetch_metrics},
     doctor::doctor,
     folder::{OutputDir, OutputDirError},
-    logs::{Selection, logs},
+    logs::{Line, Selection, logs},
 };
 use crate::api::{GROUP, VERSION};
 
@@ -89,11 +89,12 @@ pub async fn report(
     if with_logs {
         let (mut text, selection) = (String::new(), Selection { tail_lines: Some(LOG_LINES), ..Selection::default() });
         let target = Reference::network(network);
-        let taken = logs(client, (namespace, &target), selection, |line| {
+        let take = |line: &Line| {
             text += &(line.json() + "\n");
             true
-        });
-        if let Err(error) = taken.await {
+        };
+        let taken = logs(client, (namespace, &target), selection, take, |warning| not_read.push(warning)).await;
+        if let Err(error) = taken {
             not_read.push(format!("logs: {error}"));
         }
         folder.write("logs.json", &text)?;

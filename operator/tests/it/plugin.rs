@@ -2,7 +2,13 @@
 
 use std::process::Command;
 
-use bizra_operator::api::{Network, condition};
+use bizra_operator::{
+    api::{Network, condition},
+    plugin::{
+        arguments::Reference,
+        logs::{Selection, logs},
+    },
+};
 use bizra_test_kubernetes::{cluster::cluster, kubelet::Kubelet, scenario::Scenario};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Patch, PatchParams, PostParams};
@@ -89,5 +95,24 @@ async fn doctor_shows_the_checklist_and_fails_a_development_network_only_on_requ
     ] {
         let (exit_code, output) = doctor(flags);
         assert!(exit_code == Some(code) && output.contains(text), "{flags}: {exit_code:?}, {output}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unreadable_log_is_a_warning_if_another_can_be_read() {
+    let scenario = Scenario::new("plugin-logs").await;
+    let target = Reference::network("demo");
+    // The first pod's host does not exist. The second has no host, so its log is empty.
+    for (name, host, succeeds) in [("demo-v0", Some("removed-host"), false), ("demo-v1", None, true)] {
+        let pod = json!({
+            "metadata": {"name": name, "labels": {"bizra.io/network": "demo"}},
+            "spec": {"nodeName": host, "containers": [{"name": "node", "image": "a"}]},
+        });
+        scenario.api::<Pod>().create(&PostParams::default(), &serde_json::from_value(pod).unwrap()).await.unwrap();
+        let mut warnings = Vec::new();
+        let place = (scenario.namespace.as_str(), &target);
+        let outcome = logs(&scenario.admin, place, Selection::default(), |_| true, |one| warnings.push(one)).await;
+        assert_eq!(outcome.is_ok(), succeeds, "{outcome:?}");
+        assert!(warnings.len() == 1 && warnings[0].contains("demo-v0"), "{warnings:?}");
     }
 }
