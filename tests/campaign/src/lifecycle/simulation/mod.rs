@@ -2,6 +2,7 @@
 //! their chain. It advances in rounds. Watched objects enter, and the writes of kubelets and the provisioner leave.
 
 mod admin_port;
+mod backoff;
 mod chain;
 mod hosts;
 mod kubelet;
@@ -36,6 +37,7 @@ pub(super) struct Simulation {
     /// The UIDs of all PVCs that ever got a volume.
     provisioned: BTreeSet<String>,
     chain: Option<Chain>,
+    rounds: u64,
 }
 
 /// A handle to the simulation.
@@ -58,6 +60,8 @@ impl Shared {
         let mut requests = simulation.run_provisioner(&objects);
         requests.extend(simulation.run_kubelets(&objects, self));
         simulation.run_nodes(&objects);
+        simulation.rounds += 1;
+        requests.extend(backoff::retries(&objects, simulation.rounds));
         simulation.objects = objects;
         requests
     }
