@@ -382,7 +382,7 @@ impl LogsArguments {
                 OutputFormat::Yaml => format!("- {}\n", line.json()),
             })
         };
-        logs(client, (namespace, &self.name), selection, take).await
+        logs(client, (namespace, &self.name), selection, take, |warning| eprintln!("warning: {warning}")).await
     }
 }
 

@@ -316,7 +316,8 @@ impl<'a> Planner<'a> {
             return Ok(());
         }
         // The node may have returned between the marking of its PVC and its deletion.
-        let unmark = roster::mark(self.observed, name, None).or_else(|| roster::mark_surplus(self.observed, name, false));
+        let unmark =
+            roster::mark(self.observed, name, None).or_else(|| roster::mark_surplus(self.observed, name, false));
         self.plan.steps.extend(unmark.map(|write| Step { write, event: None }));
         let desired = node_builder::member(self.pool, &self.name, &self.namespace, name, template, default_image)?;
         if let Some(write) = needs_apply(live, &desired)? {
@@ -349,7 +350,8 @@ impl<'a> Planner<'a> {
                 continue;
             }
             let keeper = remaining.iter().find(|keeper| keeper.name == *name).filter(|_| !wanted.is_empty());
-            if let Some(oldest) = keeper.filter(|keeper| is_last_source(keeper, &remaining)).map(|keeper| keeper.oldest) {
+            if let Some(oldest) = keeper.filter(|keeper| is_last_source(keeper, &remaining)).map(|keeper| keeper.oldest)
+            {
                 let message = format!(
                     "cannot remove {name}, because no other node keeps the history from block {oldest}; wait until an archive has replayed it, or confirm with `kubectl delete bizranode {name}`, which keeps the PVC"
                 );

@@ -199,7 +199,10 @@ impl Objects {
                         known.insert(key(&object));
                         changed(key(&object), Some(object));
                     }
-                    "DELETED" => changed(key(&object), None),
+                    "DELETED" => {
+                        known.remove(&key(&object));
+                        changed(key(&object), None);
+                    }
                     _ => break,
                 }
             }

@@ -66,7 +66,9 @@ async fn run_plugin_commands(scenario: &Scenario) -> Outcome {
         lines.push(line.clone());
         true
     };
-    logs(client, (namespace, &Reference::network("demo")), selection, take).await.map_err(|error| failed(&error))?;
+    logs(client, (namespace, &Reference::network("demo")), selection, take, drop)
+        .await
+        .map_err(|error| failed(&error))?;
     assert!(lines.is_sorted_by_key(|line| line.at));
     let nodes: BTreeSet<&str> = lines.iter().map(|line| line.node.as_str()).collect();
     assert_eq!(nodes.len(), 4, "{lines:?}");

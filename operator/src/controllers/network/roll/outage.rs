@@ -82,7 +82,9 @@ fn first_to_try<'a>(roll: &'a Roll, members: impl Iterator<Item = &'a Member<'a>
         return Some(&permit.node);
     }
     let has_good_image = |member: &Member<'_>| {
-        roll.rollout.good_image().is_some_and(|good| *good == member.node.spec.template.image && member.runs_image(good))
+        roll.rollout
+            .good_image()
+            .is_some_and(|good| *good == member.node.spec.template.image && member.runs_image(good))
     };
     let stopped = members.filter(|member| !member.runs());
     let first = stopped.min_by_key(|member| (has_good_image(member), !member.is_failing(), !member.is_rejected()))?;

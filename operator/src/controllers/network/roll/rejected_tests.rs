@@ -68,8 +68,7 @@ fn a_node_whose_rollback_is_rejected_also_tries_the_next_image() {
     crash(&mut world, 2);
     world.observed.pods[2].annotations_mut().insert(labels::IMAGE.to_owned(), "bizra:broken".to_owned());
     world.report(2, "rolled-back");
-    let stalled =
-        json!({"type": "Stalled", "status": "True", "reason": "PodRejected", "message": "", "lastTransitionTime": now()});
+    let stalled = json!({"type": "Stalled", "status": "True", "reason": "PodRejected", "message": "", "lastTransitionTime": now()});
     world.observed.nodes[2].status.as_mut().unwrap().conditions = vec![serde_json::from_value(stalled).unwrap()];
     reject(&mut world, 0..1);
     world.image("next");

@@ -29,7 +29,9 @@ pub(crate) fn disagreements(actual: &Simulation, gaps: &Gaps, faults: &[Operatio
     }
     let network = Role::Validator.owner();
     check(network, "QuorumSafe", has_quorum, true);
-    check(network, "GatewayReady", gateway_serves(actual), objects[network]["spec"]["gateway"].is_object());
+    // No client reaches a gateway behind a closed Service. Rule 3 decides whether it may be closed.
+    let is_open = !gaps.contains(&(Role::Validator, Gap::ServiceClosed));
+    check(network, "GatewayReady", gateway_serves(actual), is_open && objects[network]["spec"]["gateway"].is_object());
     for type_ in ["Synced", "CertificatesCurrent", "PolicyApplied"] {
         check(network, type_, true, is_healthy);
     }
