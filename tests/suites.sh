@@ -61,6 +61,7 @@ suite_system() {
     tooling_steps
     step simulation-planted make sim-planted
     step faults tests/with.sh bizra-{node,faults} -- tests/faults/run.sh "$bin/bizra-node" --kills 8 --cuts 2 --flips 8
+    api_server lifecycle '' --test campaign -- --ignored lifecycle::
     api_server other-gateways edge -- --ignored manifests_for_other_gateways
     rust_step services tests/with.sh "${product[@]}" edge postgres kafka prometheus -- \
         $cargo_test --test edge --test projections --test monitoring -- --test-threads 4

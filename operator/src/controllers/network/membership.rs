@@ -147,6 +147,7 @@ impl View<'_> {
         let next_to_leave = surplus.iter().rev().find(|name| self.validator(name).is_some());
         let joins = |name: &&String| self.has_node(name) && self.power(name) == 0 && self.not_ready(name).is_some();
         let joining = nodes.iter().find(joins);
+        let terminating = leaving.and_then(|name| self.validator(name));
         let in_progress = leaving.or(joining);
         if let Some(name) = in_progress {
             membership.waiting = self.not_ready(name);
@@ -175,7 +176,7 @@ impl View<'_> {
             membership.waiting = Some(not_ready.unwrap_or_else(joins));
         }
 
-        let departing = leaving.or(membership.leaves.as_ref()).and_then(|name| self.validator(name));
+        let departing = terminating.or_else(|| self.validator(membership.leaves.as_ref()?));
         membership.departing = departing.map(|validator| replacement::present(validator).to_owned());
 
         // The node of a departing validator is managed normally until its Validator is gone.

@@ -440,3 +440,17 @@ fn scaling_down_keeps_the_only_copy_that_is_in_sync() {
         assert_eq!(plan_of(&pool, &observed).steps.len(), removed);
     }
 }
+
+#[test]
+fn a_lost_node_does_not_keep_another_on_a_withdrawn_image() {
+    let mut pool = pool(&json!({"replicas": 2}));
+    let mut observed = pool_observed(&pool, 0..2);
+    pool.spec.template.image.tag = Some("mistyped".to_owned());
+    let plan = plan_of(&pool, &observed);
+    apply_steps(&mut observed, &plan, usize::MAX);
+    stop(&mut observed, "readers-0");
+    stop(&mut observed, "readers-1");
+    observed.now += SignedDuration::from_secs(301);
+    pool.spec.template.image.tag = None;
+    assert_eq!(targets(&plan_of(&pool, &observed)), ["apply readers-1"]);
+}

@@ -26,6 +26,11 @@ impl Member<'_> {
         self.runs() && up_to_date.is_some_and(|found| found.status != "True")
     }
 
+    /// True if another template costs no further availability: the node is down, or its restart is already due.
+    fn is_out_of_service(&self) -> bool {
+        !self.is_in_place() && (!self.runs() || self.runs_previous_pod())
+    }
+
     /// True if the node may take any time to sync with a working template: it is new, or it is catching up.
     fn may_be_slow(&self) -> bool {
         self.node.status.as_ref().is_none_or(|status| {
@@ -83,10 +88,12 @@ impl Planner<'_> {
             && rollout.rollback().is_none()
             && self.plan.hibernated.is_none()
         {
+            let mut outdated = members.iter().filter(|member| member.assigned != rollout.target).peekable();
             // The Network reads its canary's failure from the pods, so they keep the image.
             if rollout.is_on_trial() && !late.may_be_slow() && !is_canary {
                 rollout.fail(&late.name, &late.not_ready_reason());
-            } else if members.iter().any(|member| member.assigned != rollout.target) {
+            } else if outdated.peek().is_some() && !outdated.any(Member::is_out_of_service) {
+                // Those nodes are updated first, because one of them may be the late node's replacement.
                 rollout.stop(&late.name, &late.not_ready_reason());
             }
         }
@@ -118,9 +125,9 @@ impl Planner<'_> {
         // Unhealthy nodes first, then the highest ordinal.
         outdated.sort_by_key(|member| (member.is_in_place(), Reverse(member.ordinal)));
         for member in outdated {
-            match (member.is_in_place(), member.runs()) {
-                (false, false) => {}
-                (false, true) if on_trial < bound => on_trial += 1,
+            match (member.is_in_place(), member.is_out_of_service()) {
+                (false, true) => {}
+                (false, false) if on_trial < bound => on_trial += 1,
                 (true, _) if unavailable < bound && on_trial < bound => {
                     unavailable += 1;
                     on_trial += 1;
