@@ -48,7 +48,7 @@ pub async fn upgrade_after_replacements(released: &Path, replaced: usize) -> Rep
 impl Run {
     async fn upgrade(&mut self, replaced: usize) -> Result<(), Problems> {
         self.close_gaps().await?;
-        let losses = (0..replaced).map(|index| Operation::PowerOffHost(Target(Role::Validator, index)));
+        let losses = std::iter::repeat_n(Operation::PowerOffHost(Target(Role::Validator, 0)), replaced);
         for operation in losses.chain([Operation::GoodImage]) {
             assert!(self.perform(operation).await, "{operation:?} was skipped");
             self.close_gaps().await?;
