@@ -104,6 +104,7 @@ impl Node {
         let (mut genesis, genesis_file) = LoadedGenesis::load_with_bytes(&configuration.genesis_file)?;
         let signer = SignerFolder::open(&configuration.data_dir, &configuration.volume_id)?;
         signer.pin_genesis(genesis.hash)?;
+        LoadedGenesis::keep_copy(&configuration.data_dir, &genesis_file);
         let restarts = PinnedRestarts::load(&signer, &genesis)?;
         let chain = ChainId::new(&genesis.genesis.chain_id).ok_or(ConsensusError::ChainId)?;
         refuse_unsigned_in_public(&chain, &listeners(&configuration))?;

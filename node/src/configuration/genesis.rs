@@ -9,6 +9,10 @@ use bizra_simplex::Block;
 use bizra_simplex::types::{Digest, Power, ValidatorIndex};
 
 use super::ConfigurationError;
+use crate::folder;
+
+/// Name of the copy in the data directory.
+const COPY: &str = "genesis-copy.json";
 
 /// A genesis that has passed all its checks.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +53,17 @@ impl LoadedGenesis {
         Ok((genesis?, file))
     }
 
+    /// Stores the bytes of the pinned genesis in the data directory, because a lost file cannot be rebuilt from its hash.
+    /// The node does not depend on the copy, so a full volume does not prevent its start.
+    pub(crate) fn keep_copy(data_dir: &Path, file: &[u8]) {
+        let path = data_dir.join(COPY);
+        if !fs::read(&path).is_ok_and(|copy| copy == file)
+            && let Err(error) = folder::replace_file(&path, file, folder::DEFAULT_MODE)
+        {
+            tracing::warn!(%error, path = %path.display(), "cannot store a copy of the genesis; retrying at the next start");
+        }
+    }
+
     /// The block at height 0.
     pub fn block(&self) -> Block {
         Block::genesis(self.hash, self.genesis.time_milliseconds)
@@ -84,5 +99,22 @@ impl LoadedGenesis {
 
     fn index_where(&self, test: impl Fn(&Member) -> bool) -> Option<ValidatorIndex> {
         self.validators.iter().position(test).and_then(|index| u16::try_from(index).ok()).map(ValidatorIndex)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn a_missing_or_damaged_copy_is_written_with_the_exact_bytes() {
+        let data_dir = tempfile::tempdir().unwrap();
+        let copy = data_dir.path().join(COPY);
+        for _ in 0..2 {
+            LoadedGenesis::keep_copy(data_dir.path(), b"{ }\r\n");
+            assert_eq!(fs::read(&copy).unwrap(), b"{ }\r\n");
+            fs::write(&copy, "damaged").unwrap();
+        }
     }
 }
