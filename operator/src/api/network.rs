@@ -194,8 +194,8 @@ pub struct NetworkSpec {
     #[serde(default)]
     pub activity: Activity,
 
-    /// Time in seconds within which a restarted node must be in sync again, or the rolling update stops. If the
-    /// revision has never been in sync on any node, that node is then rolled back.
+    /// Time in seconds within which a restarted node must be in sync again, or the rolling update stops. The eviction
+    /// has one more minute. If the revision has never been in sync on any node, that node is then rolled back.
     #[serde(default = "default_update_deadline")]
     #[schemars(range(min = 10, max = 86_400))]
     pub update_deadline_seconds: i32,

@@ -115,7 +115,7 @@ reasons! {
     DataKept,
     // The genesis ConfigMap is missing, is corrupt, or does not match the volumes. `InvalidGenesis` also reports a
     // mistyped address in `spec.genesis`.
-    // Action: Restore the ConfigMap from a [backup](../backup.md#what-is-protected), or follow the message.
+    // Action: [Restore the ConfigMap](../restore.md#restore-a-deleted-genesis), or follow the message.
     GenesisLost, InvalidGenesis, WrongGenesis,
     // A validator is not connected to the other members.
     // Action: See [Diagnose connections](../peering.md#diagnose-connections).

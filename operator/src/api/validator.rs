@@ -14,7 +14,7 @@ use super::{
 pub(super) const COLUMNS: &[(&str, &str, &str)] = &[
     ("Ready", "string", ".status.conditions[?(@.type==\"Ready\")].status"),
     ("Reason", "string", ".status.conditions[?(@.type==\"Ready\")].reason"),
-    ("Node", "string", ".spec.nodeRef.name"),
+    ("Node", "string", ".status.node"),
     ("Stake", "string", ".status.stake"),
     ("Power", "string", ".status.power"),
     ("Epoch", "integer", ".status.effectiveEpoch"),

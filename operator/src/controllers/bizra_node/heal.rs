@@ -134,7 +134,11 @@ fn protect_history(node: &BizraNode, observed: &Observed, healing: Healing) -> H
 fn unreachable_host(node: &BizraNode, observed: &Observed) -> Option<Reason> {
     let pod = observed.pod.as_ref().filter(|_| matches!(observed.reported, ReportedStatus::Unknown(_)))?;
     let lost = hosts::loss(node, pod, observed.claim.as_slice())?.what;
-    let message = format!("{lost}, and the node does not respond; it resumes with its volume when the host recovers");
+    let message = if hosts::is_unreachable(pod) {
+        format!("{lost}, and the node does not respond; it resumes with its volume when the host recovers")
+    } else {
+        format!("{lost}; the Ready condition has the scheduler's reason")
+    };
     Some(Reason::new(Code::HostUnreachable, message))
 }
 

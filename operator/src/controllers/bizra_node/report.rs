@@ -108,8 +108,10 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
     let generation = node.metadata.generation.unwrap_or(0);
     let refused = failure.filter(|error| error.is_refusal()).map(refused);
     let (ready, reason) = match (readiness(node, observed, plan), &refused) {
-        // The API server rejected a write, so the pod is not being created.
-        ((ready, reason), Some(refused)) if reason.code == Code::PodMissing => (ready, refused.clone()),
+        // The API server rejected a write, so the pod or PVC is not being created.
+        ((ready, reason), Some(refused)) if matches!(reason.code, Code::PodMissing | Code::VolumePending) => {
+            (ready, refused.clone())
+        }
         (unchanged, _) => unchanged,
     };
     let mut conditions = Conditions::new(&old.conditions, generation, observed.now);

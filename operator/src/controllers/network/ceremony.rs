@@ -218,7 +218,7 @@ fn genesis_lost(network: &Network, pinned: &[(String, String)]) -> Reason {
         [one] => Reason::new(
             Code::GenesisLost,
             format!(
-                "the volumes are pinned to genesis {one}, but ConfigMap {config_map} is missing; restore it (its {} must have this SHA-256), or delete the PVCs if their data is not needed",
+                "the volumes are pinned to genesis {one}, but ConfigMap {config_map} is missing; restore it with `kubectl create configmap {config_map} --from-file={}` (the file must have this SHA-256; see docs/restore.md), and until then restart no pod, because none can start; or delete the PVCs if their data is not needed",
                 genesis::FILE
             ),
         ),

@@ -280,7 +280,13 @@ impl Planner<'_> {
 
     fn run(&mut self, default_image: &ImageSpec, census: Option<&Census>) -> Result<(), ReconcileError> {
         if !self.prepare() {
-            return self.maintain_access();
+            self.maintain_access()?;
+            // A lost or unusable genesis must not let the certificates of a running chain expire.
+            let has_run = self.network.status.as_ref().is_some_and(|status| status.genesis_hash.is_some());
+            if has_run && self.plan.stalled.is_some() && self.observed.unreadable_authority.is_none() {
+                self.certificates();
+            }
+            return Ok(());
         }
         // This is first, so that no other write can delay a protection, and no node is created before its policy.
         self.access()?;

@@ -112,6 +112,17 @@ fn the_genesis_is_created_and_then_certificates_are_issued_once() {
 }
 
 #[test]
+fn certificates_are_issued_while_the_genesis_of_a_running_chain_is_lost() {
+    let (mut network, mut observed, hash) = (network("demo-1"), after_the_reports(), "ab".repeat(32));
+    resources::claim::set_genesis(&mut observed.claims[0], &hash);
+    assert_eq!(targets(&plan_of(&network, &observed)), Vec::<String>::new());
+    network.status.get_or_insert_default().genesis_hash = Some(hash);
+    let plan = plan_of(&network, &observed);
+    assert_eq!(targets(&plan), ["certificates of 4"]);
+    assert_eq!(plan.stalled.unwrap().code, Code::GenesisLost);
+}
+
+#[test]
 fn certificates_are_renewed_and_reissued_under_a_new_authority() {
     let mut observed = after_the_reports();
     observed.genesis = Some(genesis_map(&(1..=4).map(|seed| report(seed, "demo-1", None)).collect::<Vec<_>>()));

@@ -113,6 +113,11 @@ impl Validator<'_> {
         self.node.and_then(|node| node.status.as_ref())
     }
 
+    /// The name of its node, which differs from its own after a replacement.
+    fn node_name(&self) -> String {
+        self.node.map_or_else(|| self.name.to_owned(), kube::ResourceExt::name_any)
+    }
+
     /// True if the node is ready and its key is in the genesis.
     fn is_ready(&self) -> bool {
         self.status().is_some_and(|status| {
@@ -135,7 +140,7 @@ impl Validator<'_> {
 fn low_volumes(validators: &[Validator<'_>]) -> Option<Reason> {
     let mut low = validators.iter().filter_map(|validator| {
         let fault = find(&validator.status()?.conditions, condition::DEGRADED)?;
-        (fault.reason == Code::VolumeLow).then_some((validator.name, &fault.message))
+        (fault.reason == Code::VolumeLow).then_some((validator.node_name(), &fault.message))
     });
     let (name, message) = low.next()?;
     let count = format!("{} of {} validators are low on disk space", 1 + low.count(), validators.len());
@@ -368,7 +373,7 @@ fn first_blocker(validators: &[Validator<'_>]) -> String {
         let stalled = find(conditions, condition::STALLED).filter(|stalled| stalled.status == "True");
         let pending = || find(conditions, condition::READY).filter(|ready| is_of_kubernetes(&ready.reason));
         let blocker = stalled.or_else(pending)?;
-        Some(format!("; {}: {}", validator.name, shorten(&blocker.message, BLOCKER_MAX_BYTES)))
+        Some(format!("; {}: {}", validator.node_name(), shorten(&blocker.message, BLOCKER_MAX_BYTES)))
     });
     blocker.unwrap_or_default()
 }
@@ -414,7 +419,7 @@ fn active_suspension(plan: &Plan) -> Option<&Reason> {
 fn set_quorum(conditions: &mut Conditions<'_>, plan: &Plan, ready: Option<u128>, total: u128) {
     let (is_hidden, ready) = (ready.is_none(), ready.unwrap_or(0));
     let (condition_status, reason) = if !matches!(plan.ceremony, Ceremony::Done { .. }) {
-        (ConditionStatus::Unknown, Reason::new(Code::NoGenesis, "the genesis has not been created yet"))
+        (ConditionStatus::Unknown, Reason::new(Code::NoGenesis, "there is no usable genesis; see the Ready condition"))
     } else if let Some(reason) = &plan.hibernated {
         (ConditionStatus::Unknown, reason.clone())
     } else if is_hidden {
@@ -508,7 +513,7 @@ fn offenders(validators: &[Validator<'_>]) -> Vec<Offender> {
             let relevant =
                 find(conditions, condition::KEY_NOT_IN_GENESIS).or_else(|| find(conditions, condition::READY));
             Offender {
-                name: validator.node.map_or_else(|| validator.name.to_owned(), kube::ResourceExt::name_any),
+                name: validator.node_name(),
                 reason: relevant.map_or_else(|| Code::Missing.to_string(), |condition| shorten(&condition.reason, 64)),
                 message: relevant.map_or_else(
                     || "the node is being created".to_owned(),
