@@ -1,5 +1,7 @@
 //! The status of a `Network`.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -78,6 +80,10 @@ pub struct NetworkStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub jailings: Vec<Jailing>,
+    /// The specs of deleted Validators that the operator is recreating, as JSON, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 256))]
+    pub recreated_validators: BTreeMap<String, String>,
     /// The latest validator set that the operator has verified, starting from the genesis. The next operator to manage
     /// the network resumes verification from it.
     #[serde(default, skip_serializing_if = "Option::is_none")]

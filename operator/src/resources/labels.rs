@@ -80,8 +80,6 @@ pub const ASKED_STORAGE: &str = "bizra.io/asked-storage";
 pub const LOST_AT: &str = "bizra.io/lost-at";
 /// Annotation of the PVC of a node that its pool has removed as surplus.
 pub const SURPLUS: &str = "bizra.io/surplus";
-/// Annotation of a Network, followed by the name of a Validator that is being recreated: that Validator's spec.
-pub const SAVED_SPEC_PREFIX: &str = "recreate.bizra.io/";
 /// Annotation: hash of the last applied manifest.
 pub const APPLIED: &str = "bizra.io/applied";
 /// Finalizer of a Network whose data is to be deleted with it.

@@ -107,6 +107,8 @@ pub enum Write {
     Apply(Manifest),
     /// Creates the object. An existing object is left unchanged.
     Create(Manifest),
+    /// Replaces the status of an object that must still have the manifest's version.
+    Status(Manifest),
     /// JSON merge patch of an object that must still have this UID and, if given, this version.
     Merge {
         /// What to patch.
@@ -145,6 +147,7 @@ impl Write {
         match self {
             Self::Apply(manifest) => format!("apply {}", manifest.target.describe()),
             Self::Create(manifest) => format!("create {}", manifest.target.describe()),
+            Self::Status(manifest) => format!("update the status of {}", manifest.target.describe()),
             Self::Merge { target, .. } => format!("patch {}", target.describe()),
             Self::Delete { target, .. } => format!("delete {}", target.describe()),
             Self::Evict { target, .. } => format!("evict {}", target.describe()),
@@ -156,6 +159,7 @@ impl Write {
         match self {
             Self::Apply(_) => "apply",
             Self::Create(_) => "create",
+            Self::Status(_) => "update",
             Self::Merge { .. } => "patch",
             Self::Delete { .. } => "delete",
             Self::Evict { .. } => "evict",
@@ -165,7 +169,7 @@ impl Write {
     /// The object that is written.
     pub fn target(&self) -> &Target {
         match self {
-            Self::Apply(manifest) | Self::Create(manifest) => &manifest.target,
+            Self::Apply(manifest) | Self::Create(manifest) | Self::Status(manifest) => &manifest.target,
             Self::Merge { target, .. } | Self::Delete { target, .. } | Self::Evict { target, .. } => target,
         }
     }
@@ -301,6 +305,10 @@ pub async fn execute(client: &Client, write: &Write) -> Result<Done, WriteError>
         Some(version) => PendingWrite::Version { version, is_report: false },
         None => PendingWrite::Unknown,
     };
+    let object = |manifest: &Manifest| {
+        serde_json::from_value::<DynamicObject>(manifest.body.clone())
+            .map_err(|error| WriteError::Api { what: write.describe(), source: kube::Error::SerdeError(error) })
+    };
     let result = match write {
         Write::Apply(manifest) => {
             let parameters = PatchParams::apply(labels::MANAGER).force();
@@ -308,10 +316,12 @@ pub async fn execute(client: &Client, write: &Write) -> Result<Done, WriteError>
             api.patch(&manifest.target.name, &parameters, &Patch::Apply(&manifest.body)).await.map(written)
         }
         Write::Create(manifest) => {
-            let object: DynamicObject = serde_json::from_value(manifest.body.clone())
-                .map_err(|error| WriteError::Api { what: write.describe(), source: kube::Error::SerdeError(error) })?;
             let parameters = PostParams { field_manager: Some(labels::MANAGER.to_owned()), ..PostParams::default() };
-            manifest.target.api(client).create(&parameters, &object).await.map(written)
+            manifest.target.api(client).create(&parameters, &object(manifest)?).await.map(written)
+        }
+        Write::Status(manifest) => {
+            let api = manifest.target.api(client);
+            api.replace_status(&manifest.target.name, &PostParams::default(), &object(manifest)?).await.map(written)
         }
         Write::Merge { target, patch, uid, resource_version } => {
             let mut patch = patch.clone();
@@ -415,7 +425,7 @@ fn rejection_message(status: &Status) -> String {
 }
 
 fn is_on_existing(write: &Write) -> bool {
-    matches!(write, Write::Merge { .. } | Write::Delete { .. } | Write::Evict { .. })
+    matches!(write, Write::Status(_) | Write::Merge { .. } | Write::Delete { .. } | Write::Evict { .. })
 }
 
 /// True only if the API server reports that the object does not exist.

@@ -2084,7 +2084,7 @@ spec:
                 type: string
               updateDeadlineSeconds:
                 default: 300
-                description: Time in seconds within which a restarted node must be in sync again, or the rolling update stops. If the revision has never been in sync on any node, that node is then rolled back.
+                description: Time in seconds within which a restarted node must be in sync again, or the rolling update stops. The eviction has one more minute. If the revision has never been in sync on any node, that node is then rolled back.
                 format: int32
                 maximum: 86400.0
                 minimum: 10.0
@@ -2448,6 +2448,13 @@ spec:
                     description: Power of all validators.
                     maxLength: 20
                     type: string
+                type: object
+              recreatedValidators:
+                additionalProperties:
+                  maxLength: 1024
+                  type: string
+                description: The specs of deleted Validators that the operator is recreating, as JSON, by name.
+                maxProperties: 256
                 type: object
               revision:
                 description: Desired revision of the node template.

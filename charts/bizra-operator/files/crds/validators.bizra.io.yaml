@@ -23,7 +23,7 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
       type: string
-    - jsonPath: .spec.nodeRef.name
+    - jsonPath: .status.node
       name: Node
       type: string
     - jsonPath: .status.stake

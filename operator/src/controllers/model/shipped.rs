@@ -328,7 +328,7 @@ impl Production {
                     }
                     // The configuration, and metadata patches to the PVC and the pod.
                     Write::Create(manifest) if manifest.target.kind() == "ConfigMap" => {}
-                    Write::Apply(_) | Write::Merge { .. } => {}
+                    Write::Apply(_) | Write::Status(_) | Write::Merge { .. } => {}
                     other => panic!("not modeled: {}", other.describe()),
                 }
             }

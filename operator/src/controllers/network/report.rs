@@ -277,6 +277,7 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
         permit: roll.map_or(old.permit, |roll| roll.permit.clone()),
         offenders: offenders(&validators),
         jailings: plan.jailings.clone(),
+        recreated_validators: old.recreated_validators,
         validator_set: observed.validator_set.map(proven_set).or(old.validator_set),
     }
 }

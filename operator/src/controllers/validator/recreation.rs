@@ -1,7 +1,7 @@
 //! Hands a deleted Validator over to the one that its Network creates next. Performs no I/O.
 //!
 //! `spec.validators` decides how many validators a Network has, so deleting one of their objects changes nothing on the
-//! chain. Before the finalizer is removed, the spec is saved in an annotation of the Network, and the replacement nodes
+//! chain. Before the finalizer is removed, the spec is saved in the status of the Network, and the replacement nodes
 //! lose their owner, so that they keep running. The next Validator finds them through [`super::volumes`] and adopts them.
 
 use kube::ResourceExt as _;
@@ -12,18 +12,18 @@ use crate::{
     api::{Network, Validator, ValidatorDeletionPolicy, ValidatorSpec},
     domain::ownership::{Ownership, ownership},
     planted::{self, Bug},
-    resources::{labels, names},
-    runtime::Write,
+    resources::names,
+    runtime::{Manifest, Target, Write},
 };
 
-fn annotation(validator: &str) -> String {
-    format!("{}{validator}", labels::SAVED_SPEC_PREFIX)
+fn saved<'a>(network: &'a Network, name: &str) -> Option<&'a str> {
+    network.status.as_ref()?.recreated_validators.get(name).map(String::as_str)
 }
 
-/// The spec that the deleted Validator with this name had.
+/// The spec that the deleted Validator with this name had. It can name an owner key, so it must not come from a field
+/// that the Network's author can write.
 pub fn saved_spec(network: &Network, name: &str) -> Option<ValidatorSpec> {
-    let spec: ValidatorSpec = serde_json::from_str(network.annotations().get(&annotation(name))?).ok()?;
-    (spec.network_ref.name == network.name_any()).then_some(spec)
+    serde_json::from_str(saved(network, name)?).ok()
 }
 
 /// True if the Validator was deleted although its Network needs it. A jailed validator must leave to ever vote again.
@@ -57,7 +57,14 @@ pub(super) fn finish(validator: &Validator, network: &Network) -> Option<Write> 
 }
 
 fn save(validator: &Validator, network: &Network, spec: Option<&str>) -> Option<Write> {
-    let key = annotation(&validator.name_any());
-    let differs = network.annotations().get(&key).map(String::as_str) != spec;
-    differs.then(|| Write::merge(network, json!({"metadata": {"annotations": {key: spec}}})))
+    let name = validator.name_any();
+    (saved(network, &name) != spec).then(|| {
+        let mut network = network.clone();
+        let specs = &mut network.status.get_or_insert_default().recreated_validators;
+        match spec {
+            Some(spec) => specs.insert(name, spec.to_owned()),
+            None => specs.remove(&name),
+        };
+        Write::Status(Manifest { target: Target::of(&network), body: json!(network) })
+    })
 }

@@ -401,9 +401,10 @@ fn a_deleted_validator_that_is_still_desired_passes_its_spec_and_its_node_to_the
     let deleted = deleting(live.clone());
     let record = patched(&plan(&deleted, &observed), "annotations");
     observed.related.claims[0].metadata.annotations = serde_json::from_value(record).unwrap();
-    let saved = patched(&plan(&deleted, &observed), "annotations");
+    let Some(Step::Write(write, _)) = plan(&deleted, &observed).step else { panic!("no write") };
+    let Write::Status(saved) = *write else { panic!("the Network's author could change {write:?}") };
     let network = observed.network.as_mut().unwrap();
-    network.metadata.annotations = serde_json::from_value(saved).unwrap();
+    network.status = serde_json::from_value(saved.body["status"].clone()).unwrap();
     assert_eq!(recreation::saved_spec(network, "demo-v0").as_ref(), Some(&live.spec));
     assert_eq!(patched(&plan(&deleted, &observed), "ownerReferences"), json!([]));
     let owners = observed.related.nodes[1].metadata.owner_references.take();
@@ -413,7 +414,7 @@ fn a_deleted_validator_that_is_still_desired_passes_its_spec_and_its_node_to_the
     assert_eq!(adopts.assignment.node.as_deref(), Some("demo-v0-r1"));
     assert_eq!(patched(&adopts, "ownerReferences"), json!(owners));
     observed.related.nodes[1].metadata.owner_references = owners;
-    assert_eq!(step(&plan(&live, &observed)), "patch Network default/demo", "the saved spec is removed");
+    assert_eq!(step(&plan(&live, &observed)), "update the status of Network default/demo", "the saved spec is removed");
 
     // An earlier release has already deactivated the validator.
     plans::view(&mut observed).validator.status = "Inactive".to_owned();
