@@ -52,6 +52,12 @@ pub fn loss(node: &BizraNode, pod: &Pod, claims: &[PersistentVolumeClaim]) -> Op
     })
 }
 
+/// The host on which the volume of an unschedulable pod was created, and the time since which the pod has waited.
+pub fn awaited<'a>(pod: &Pod, claims: &'a [PersistentVolumeClaim]) -> Option<(&'a str, Timestamp)> {
+    let host = named(claims, &names::claim(&pod.name_any()))?.annotations().get(SELECTED_HOST)?;
+    Some((host, unschedulable_since(pod)?))
+}
+
 /// True if the node has started on a host, or has taken over an existing volume.
 pub fn has_run(node: &BizraNode, claims: &[PersistentVolumeClaim]) -> bool {
     node.status.as_ref().is_some_and(|status| status.public_key.is_some() || status.power.is_some())

@@ -14,7 +14,7 @@ use super::{
     authorities::{self, Decision},
     backup,
     ceremony::{Ceremony, assess},
-    disruptions, estate,
+    displacement, disruptions, estate,
     membership::{self, Membership},
     observe::Observed,
     owners, peering, placement, projections,
@@ -310,6 +310,9 @@ impl Planner<'_> {
         }
         self.nodes(default_image, census)?;
         self.validators()?;
+        if let Some((write, event)) = census.and_then(|census| displacement::remedy(census, self.observed)) {
+            self.write(write, Some(event));
+        }
         if self.plan.stalled.is_none() {
             self.ceremony()?;
             self.certificates();
