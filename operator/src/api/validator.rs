@@ -14,11 +14,12 @@ use super::{
 pub(super) const COLUMNS: &[(&str, &str, &str)] = &[
     ("Ready", "string", ".status.conditions[?(@.type==\"Ready\")].status"),
     ("Reason", "string", ".status.conditions[?(@.type==\"Ready\")].reason"),
-    ("Node", "string", ".status.node"),
+    ("Node", "string", ".spec.nodeRef.name"),
     ("Stake", "string", ".status.stake"),
     ("Power", "string", ".status.power"),
     ("Epoch", "integer", ".status.effectiveEpoch"),
     ("Age", "date", ".metadata.creationTimestamp"),
+    ("Moved-To", "string", ".status.node"),
 ];
 
 /// Additional columns of `-o wide`.
@@ -205,7 +206,7 @@ pub struct ValidatorStatus {
     /// The keys of the owner's account, as last read from the chain. Unset if the address is its only key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner_keys: Option<AccountKeys>,
-    /// The `BizraNode` that validates. It differs from `spec.nodeRef` after that node's host was lost.
+    /// The `BizraNode` that validates since the host of `spec.nodeRef` was lost. Unset until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub node: Option<String>,

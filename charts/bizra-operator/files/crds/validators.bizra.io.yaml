@@ -23,7 +23,7 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
       type: string
-    - jsonPath: .status.node
+    - jsonPath: .spec.nodeRef.name
       name: Node
       type: string
     - jsonPath: .status.stake
@@ -38,6 +38,9 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.node
+      name: Moved-To
+      type: string
     - jsonPath: .status.step
       name: Step
       priority: 1
@@ -250,7 +253,7 @@ spec:
                 format: int64
                 type: integer
               node:
-                description: The `BizraNode` that validates. It differs from `spec.nodeRef` after that node's host was lost.
+                description: The `BizraNode` that validates since the host of `spec.nodeRef` was lost. Unset until then.
                 maxLength: 63
                 type: string
               observedGeneration:
