@@ -9,7 +9,6 @@ export CARGO_TARGET_DIR ?= $(CURDIR)/target
 export BIZRA_IMAGE ?= localhost/bizra:dev
 BIN := $(CARGO_TARGET_DIR)/debug
 DIST := $(CARGO_TARGET_DIR)/dist
-SEEDS ?= 1000
 PROGRAMS := --bin bizra-operator --bin bizra-node --bin bizra-projection
 ALL_STORES := --features bizra-projection/all-stores
 BUILD_DIST := cargo build --profile dist --locked --workspace $(ALL_STORES)
@@ -232,19 +231,19 @@ audit-rbac: ## Run every end-to-end scenario and compare the operator's RBAC per
 .PHONY: sim
 sim: setup ## Simulate SEEDS=1000 networks under faults, or for SECONDS=n, and each Byzantine strategy; SEED=n replays one with its trace
 	@scripts/step.sh build-simulator scripts/programs.sh bizra-sim
-	@$(BIN)/bizra-sim $(if $(SEED),--seed $(SEED) --trace,$(if $(SECONDS),--seconds $(SECONDS),--seeds $(SEEDS)))
+	@$(BIN)/bizra-sim $(if $(SEED),--seed $(SEED) --trace,$(if $(SECONDS),--seconds $(SECONDS),--seeds $(or $(SEEDS),1000)))
 	@$(if $(SEED),,$(BIN)/bizra-sim pace)
 	@$(if $(SEED),,$(BIN)/bizra-sim clients)
 
 .PHONY: sim-determinism
 sim-determinism: setup ## Simulate SEEDS=1000 networks twice, with different thread counts, and compare the hashes
 	@scripts/step.sh build-simulator scripts/programs.sh bizra-sim
-	@$(BIN)/bizra-sim determinism --seeds $(SEEDS)
+	@$(BIN)/bizra-sim determinism --seeds $(or $(SEEDS),1000)
 
 .PHONY: sim-planted
 sim-planted: setup ## Inject bugs into the consensus core one at a time; the simulator must find each within SEEDS=1000
 	@scripts/step.sh build-planted cargo build --locked --workspace --features bizra-simulator/planted --bin bizra-planted
-	@$(BIN)/bizra-planted --seeds $(SEEDS) --seed-file node/simulator/planted-seeds.txt $(if $(RECORD),--record)
+	@$(BIN)/bizra-planted --seeds $(or $(SEEDS),1000) --seed-file node/simulator/planted-seeds.txt $(if $(RECORD),--record)
 
 .PHONY: mutants
 mutants: setup ## Run mutation tests on the consensus core and the signing record (over an hour); FILTER=regex selects some
