@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # test.sh [all] [PYTEST_OPTION...]: tests the Python SDK against a devnet of the program in BIZRA_NODE_BINARY.
-# `all` adds the slow tests, which need a package index and the Debian packages git, python3-venv and softhsm2.
+# `all` adds the slow tests, which need a package index, the Debian packages git, python3-venv and softhsm2, and
+# PostgreSQL's programs in BIZRA_POSTGRES, which `tests/with.sh postgres` provides.
 #
 # test.sh environment: prints the PYTHONPATH with which a program imports `bizra` from this checkout.
 #

@@ -5,16 +5,19 @@ import os
 import random
 import secrets
 import subprocess
+import time
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from bizra import Client, Signer, Wallet
+from bizra import Client, Signer, Transfer, Wallet
+from postgres import Postgres
 from proxy import Proxy
 
 FUNDS = 1_000_000
 FUNDED_ACCOUNTS = 32
 HANG_SECONDS = 600
+RELEASED_CHAIN = Path(__file__).parents[3] / "node/tests/released/b9989e2c.tar.gz"
 
 
 @dataclass
@@ -29,6 +32,12 @@ def abort_on_hang():
     faulthandler.dump_traceback_later(HANG_SECONDS, exit=True)
     yield
     faulthandler.cancel_dump_traceback_later()
+
+
+def until(condition):
+    while not (result := condition()):
+        time.sleep(0.02)
+    return result
 
 
 def run_devnet(tmp_path_factory, settings, archive=None):
@@ -56,8 +65,7 @@ def devnet(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def released(tmp_path_factory):
-    archive = Path(__file__).parents[3] / "node/tests/released/b9989e2c.tar.gz"
-    yield from run_devnet(tmp_path_factory, "--validators 1", archive)
+    yield from run_devnet(tmp_path_factory, "--validators 1", RELEASED_CHAIN)
 
 
 @pytest.fixture(scope="session")
@@ -108,6 +116,28 @@ def recipient():
 @pytest.fixture
 def journal(tmp_path):
     return tmp_path / "journal.jsonl"
+
+
+@pytest.fixture
+def sqlite(tmp_path):
+    return tmp_path / "payments.db"
+
+
+@pytest.fixture(scope="session")
+def postgres():
+    with Postgres() as server:
+        yield server
+
+
+@pytest.fixture(params=["sqlite", pytest.param("postgres", marks=pytest.mark.slow)])
+def store(request, sqlite):
+    return str(sqlite) if request.param == "sqlite" else request.getfixturevalue("postgres").new_database()
+
+
+@pytest.fixture
+def sign(client, signer, recipient):
+    terms = {"chain_id": client.chain().chain_id, "nonce": 0, "fee": 1, "expiry_height": 50_000}
+    return lambda amount, **changes: Transfer(recipient, amount).sign(signer, **terms | changes)
 
 
 @pytest.fixture

@@ -26,8 +26,12 @@ class Request(BaseHTTPRequestHandler):
 
     def do_GET(self):
         self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        self.transaction = self.body and Transaction.decode(bytes.fromhex(json.loads(self.body)["transaction"]))
-        response = self.server.rule(self)
+        fields = json.loads(self.body or "{}")
+        self.is_batch = "transactions" in fields
+        encoded = fields["transactions"] if self.is_batch else fields.values()
+        self.transactions = [Transaction.decode(bytes.fromhex(digits)) for digits in encoded]
+        is_unknown_route = self.is_batch and self.server.batch_status
+        response = problem(self.server.batch_status, "NoSuchRoute") if is_unknown_route else self.server.rule(self)
         if response is None:
             self.close_connection = True
             return
@@ -48,6 +52,14 @@ class Request(BaseHTTPRequestHandler):
         finally:
             connection.close()
 
+    def reject(self, status, reason):
+        """Rejects each transaction, or the whole request if the status is not about a transaction."""
+        if not self.is_batch or status in (401, 503):
+            return problem(status, reason)
+        result = {"status": "Rejected", "reason": reason, "detail": "test", "retry": False}
+        results = [result | {"id": transaction.id} for transaction in self.transactions]
+        return Response(200, json.dumps({"results": results}).encode())
+
     def log_message(self, *_):
         pass
 
@@ -56,6 +68,8 @@ class Proxy(ThreadingHTTPServer):
     """`rule` maps a request to its response, or to None to close the connection without one."""
 
     request_queue_size = 128
+    # If set, batches get this status, as from an older node or gateway.
+    batch_status = None
 
     def __init__(self, node_url):
         super().__init__(("127.0.0.1", 0), Request)
@@ -64,6 +78,8 @@ class Proxy(ThreadingHTTPServer):
         self.rule = Request.forward
         threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
 
-    def reject(self, status, reason, when=lambda transaction: True):
-        """Rejects the submissions that `when` selects."""
-        self.rule = lambda r: problem(status, reason) if r.transaction and when(r.transaction) else r.forward()
+    def reject(self, status, reason):
+        """Rejects all submissions. Returns an event that is set by the first one."""
+        submitted = threading.Event()
+        self.rule = lambda r: submitted.set() or r.reject(status, reason) if r.transactions else r.forward()
+        return submitted

@@ -92,7 +92,7 @@ def test_a_wallet_with_several_keys_pays_an_asset_once(client, proxy, signer, sp
                 payment.result()
             with pytest.raises(bizra.PaymentConflict):
                 wallet.pay(recipient, 2**55 + 1, memo="m", id="a")
-    assert (client.holding(asset, recipient).balance, len(entries(journal))) == (3 * 2**55 + 3, 5)
+    assert (client.holding(asset, recipient).balance, len(entries(journal))) == (3 * 2**55 + 3, 4)
 
 
 def test_an_asset_payment_that_cannot_succeed_is_not_applied(client, wallet, signer, sponsor, recipient, journal):
@@ -105,7 +105,7 @@ def test_an_asset_payment_that_cannot_succeed_is_not_applied(client, wallet, sig
     send(client, [signer], SetHolder(signer.address, asset, recipient, frozen=True))
     with pytest.raises(NotApplied, match="^HolderFrozen"):
         wallet.pay(recipient, 5, asset=asset)
-    assert len(entries(journal)) == 1
+    assert [reason for *_, reason in entries(journal)] == ["InsufficientBalance", "UnknownAsset", None, "HolderFrozen"]
 
 
 def test_a_journal_survives_a_key_rotation(client, wallet, signer, sponsor, recipient, journal):
@@ -124,20 +124,53 @@ def test_a_journal_survives_a_key_rotation(client, wallet, signer, sponsor, reci
 def test_unauthorized_does_not_hide_an_applied_payment(client, proxy, wallet, recipient, journal):
     def apply_and_reject(request):
         response = request.forward()
-        if not request.transaction:
+        if not request.transactions:
             return response
-        client.wait_for_receipt(request.transaction.id)
+        client.wait_for_receipt(request.transactions[0].id)
         return problem(400, "Unauthorized")
 
-    proxy.rule = apply_and_reject
+    proxy.rule, proxy.batch_status = apply_and_reject, 405
     wallet.pay(recipient, 5)
     assert (client.account(recipient).balance, len(entries(journal))) == (5, 1)
 
 
-@pytest.mark.parametrize("count, fault", [(1, "another genesis"), (2, "not a correctly signed transfer")])
-def test_a_foreign_atomic_entry_in_the_journal_is_rejected(client, signer, recipient, journal, count, fault):
+@pytest.mark.parametrize("fault", ["another genesis", "not correctly signed"])
+def test_a_foreign_atomic_entry_in_the_journal_is_rejected(client, signer, recipient, journal, fault):
     terms = {"chain_id": client.chain().chain_id, "genesis_hash": "00" * 32, "nonce": 0, "fee": 1, "expiry_height": 9}
-    body = Atomic([Pay(signer.address, COIN, recipient, 1)] * count)
-    write_entry(journal, "a", body.prepare(signer.address, [signer.address], **terms).sign(signer))
+    body = Atomic([Pay(signer.address, COIN, recipient, 1)])
+    transaction = body.prepare(signer.address, [signer.address], **terms).sign(signer)
+    forged = bizra.Transaction.decode(transaction.encoded[:-64] + signer.sign(b"other"))
+    write_entry(journal, "a", transaction if fault == "another genesis" else forged)
     with pytest.raises(bizra.JournalError, match=fault), Wallet(client, signer, journal=journal) as wallet:
         wallet.resume()
+
+
+@pytest.mark.parametrize("option", ["store", "journal"])
+def test_mints_and_swaps_happen_once_for_each_id(client, signer, sponsor, tmp_path, option):
+    asset, me, other, results = issue(client, signer, 1), signer.address, sponsor.address, []
+    swap = [Pay(me, asset, other, 150), Pay(other, COIN, me, 7)]
+    for _restart in range(2):
+        with Wallet(client, signer, **{option: tmp_path / "payments"}) as wallet:
+            calls = [wallet.execute_async([Mint(me, asset, me, 100)], id=id) for id in "aab"]
+            calls.append(wallet.execute_async(swap, id="swap", co_signers=[sponsor]))
+            results.append([call.result() for call in calls])
+            with pytest.raises(NotApplied, match="^InsufficientBalance") as failed:
+                wallet.execute(swap[::-1], id="uncovered", co_signers=[sponsor])
+            assert option == "journal" or failed.value.receipt.failed_action == 1
+            with pytest.raises(bizra.PaymentConflict):
+                wallet.execute([Mint(me, asset, me, 101)], id="a")
+    assert results[0] == results[1]
+    assert (client.asset(asset).supply, client.holding(asset, other).balance) == (201, 150)
+
+
+def test_a_customer_without_the_coin_pays_through_a_sponsor(released, sqlite):
+    client, bank = bizra.Client(released.url), bizra.Signer.from_key_file(released.directory / "python.key")
+    [customer] = new_signers(1)
+    with Wallet(client, bank, store=sqlite) as wallet:
+        wallet.pay(customer.address, 50, asset=1, id="a")
+    with Wallet(client, customer) as alone, pytest.raises(NotApplied, match="^UnknownSender.*sponsor"):
+        alone.pay(bank.address, 1, asset=1)
+    for sponsor in (bank, bizra.Sponsor(bank.address, [bank])):
+        with Wallet(client, customer, store=sqlite, sponsor=sponsor) as sponsored:
+            sponsored.pay(bank.address, 1, asset=1, id="a")
+    assert (client.holding(1, customer.address).balance, client.account(customer.address).nonce) == (49, 0)

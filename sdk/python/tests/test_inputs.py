@@ -1,10 +1,11 @@
 """Addresses, amounts, keys, signers and journal files are checked before they are used."""
 
+import random
 import string
 
 import bizra
 import pytest
-from bizra import Address, FileJournal, JournalEntry, Signer, Transfer
+from bizra import Address, FileJournal, JournalEntry, Signer, Transfer, _ed25519
 
 SECRET = bytes([1] * 32)
 SIGNER = Signer.from_secret_key(SECRET)
@@ -19,6 +20,16 @@ def test_every_single_character_change_of_an_address_is_rejected(text):
         for changed in changes - {text}:
             with pytest.raises(bizra.AddressError):
                 Address.parse(changed)
+
+
+def test_the_recipient_check_agrees_with_curve_arithmetic():
+    order_8 = int.from_bytes(
+        bytes.fromhex("26e8958fc2b227b045c3f489f2ef98f0d5dfac05d3c63339b13802886d53fc05"), "little"
+    )
+    edges = [*range(20), *range(2**255 - 40, 2**255), order_8, 2**255 - 19 - order_8]
+    for number in [*edges, *(y + 2**255 for y in edges), *(random.Random(i).getrandbits(256) for i in range(300))]:
+        key = number.to_bytes(32, "little")
+        assert _ed25519.is_safe_key(key) == (_ed25519._decode(key) is not None and not _ed25519.is_small_order(key))
 
 
 @pytest.mark.parametrize("amount", [1.0, True, "1", -1, 2**64])

@@ -3,11 +3,10 @@
 import asyncio
 import itertools
 import json
-import threading
 
 import bizra
 import pytest
-from bizra import Client, NotApplied, OutcomeUnknown, Signer, Transaction, Transfer, Wallet
+from bizra import Client, NotApplied, OutcomeUnknown, Signer, Transaction, Wallet
 from conftest import FUNDS
 from proxy import Request, problem
 
@@ -22,18 +21,16 @@ def write_entry(journal, id, transaction):
         print(json.dumps({"id": id, "transaction": transaction.encoded.hex()}), file=file)
 
 
-@pytest.fixture
-def sign(client, signer, recipient):
-    terms = {"chain_id": client.chain().chain_id, "nonce": 0, "fee": 1, "expiry_height": 50_000}
-    return lambda amount, **changes: Transfer(recipient, amount).sign(signer, **terms | changes)
-
-
-def test_concurrent_payments_arrive_once_although_responses_are_lost(wallet, proxy, client, recipient, journal):
+@pytest.mark.parametrize("batch_status", [None, 405])
+def test_concurrent_payments_arrive_once_although_responses_are_lost(
+    wallet, proxy, client, recipient, journal, batch_status
+):
+    proxy.batch_status = batch_status
     count = itertools.count(1)
 
     def lose_some(request):
         response = request.forward()
-        return None if next(count) % 7 == 0 else response
+        return None if request.transactions and next(count) % 7 in (1, 2) else response
 
     async def pay_all():
         payments = [wallet.pay_async(recipient, i, id=str(i)) for i in [*range(1, 41)] * 2]
@@ -50,7 +47,8 @@ def test_a_refused_payment_signs_nothing(wallet, recipient, journal):
     for unusable in ["00" * 32, "02" + "00" * 31]:
         with pytest.raises(bizra.AddressError):
             wallet.pay(unusable, 1)
-    assert entries(journal) == []
+    [refusal] = map(json.loads, journal.read_text().splitlines())
+    assert (refusal["transaction"][-128:], refusal["cancels"]) == ("0" * 128, "InsufficientBalance")
 
 
 def test_a_failed_signer_or_journal_consumes_no_nonce(client, signer, recipient):
@@ -64,7 +62,7 @@ def test_a_failed_signer_or_journal_consumes_no_nonce(client, signer, recipient)
 
     signatures = iter([bytes, signer.sign, signer.sign])
     with Wallet(client, Signer(signer.address, lambda m: next(signatures)(m)), journal=FlakyJournal()) as wallet:
-        with pytest.raises(NotApplied, match="^SignerFailed"):
+        with pytest.raises(OutcomeUnknown, match="^SignerFailed"):
             wallet.pay(recipient, 1)
         with pytest.raises(bizra.JournalError):
             wallet.pay(recipient, 2, id="full")
@@ -109,9 +107,9 @@ def test_a_version_that_was_applied_despite_its_rejection_counts(wallet, proxy, 
 
     def lie_once(request):
         response = request.forward()
-        if request.transaction and not submitted and response.status == 202:
-            submitted.append(client.wait_for_receipt(request.transaction.id))
-            return problem(400, reason)
+        if request.transactions and not submitted and response.status == 200:
+            submitted.append(client.wait_for_receipt(request.transactions[0].id))
+            return request.reject(400, reason)
         return response
 
     proxy.rule = lie_once
@@ -119,30 +117,49 @@ def test_a_version_that_was_applied_despite_its_rejection_counts(wallet, proxy, 
     assert client.account(recipient).balance == 5
 
 
-def test_a_rejected_payment_is_cancelled_and_blocks_no_later_one(wallet, client, signer, recipient, journal):
-    rejected, later = wallet.pay_async(recipient, 1, fee=0, id="a"), wallet.pay_async(recipient, 2, id="b")
-    later.result()
-    assert (type(rejected.exception()), rejected.exception().reason) == (NotApplied, "FeeTooLow")
+def test_a_rejected_payment_is_canceled_and_blocks_no_later_one(client, signer, recipient, journal, sign):
+    write_entry(journal, "a", sign(1, fee=0))
+    with Wallet(client, signer, journal=journal) as wallet:
+        rejected, later = wallet.pay_async(recipient, 1, fee=0, id="a"), wallet.pay_async(recipient, 2, id="b")
+        later.result()
+        assert (type(rejected.exception()), rejected.exception().reason) == (NotApplied, "FeeTooLow")
     assert ("a", 0, "FeeTooLow") in entries(journal)
-    wallet.close()
     with Wallet(client, signer, journal=journal) as restarted, pytest.raises(NotApplied, match="^FeeTooLow"):
         restarted.pay(recipient, 1, fee=0, id="a")
     assert client.account(recipient).balance == 2
 
 
-@pytest.mark.parametrize("status, reason", [(409, "UnknownSender"), (401, "Unauthorized"), (410, "Pruned")])
+@pytest.mark.parametrize("status, reason", [(400, "WrongChain"), (401, "Unauthorized"), (410, "Pruned")])
 def test_an_unknown_outcome_is_resolved_by_paying_with_its_id(wallet, proxy, client, recipient, status, reason):
     proxy.reject(status, reason)
     with pytest.raises(OutcomeUnknown, match=f"^{reason}") as unknown:
         wallet.pay(recipient, 5)
+    assert wallet.status(unknown.value.id).state == ("Unknown" if reason == "Pruned" else "Open")
     proxy.rule = Request.forward
     wallet.pay(recipient, 5, id=unknown.value.id)
     assert client.account(recipient).balance == 5
 
 
+def test_a_rejected_cancellation_is_no_outcome(wallet, proxy, client, recipient):
+    proxy.reject(409, "UnknownSender")
+    with pytest.raises(OutcomeUnknown, match="^UnknownSender.*nonce 0"):
+        wallet.pay(recipient, 5, id="a")
+    proxy.rule = Request.forward
+    with pytest.raises(NotApplied, match="^UnknownSender"):
+        wallet.pay(recipient, 5, id="a")
+    assert (client.account(wallet.address).nonce, client.account(recipient).balance) == (1, 0)
+
+
+def test_a_rejected_token_is_no_outcome_on_an_idle_wallet(wallet, proxy, recipient):
+    proxy.rule = lambda _: problem(401, "Unauthenticated")
+    with pytest.raises(OutcomeUnknown, match="^Unauthenticated"):
+        wallet.pay(recipient, 5, id="a")
+    proxy.rule = Request.forward
+    wallet.pay(recipient, 5, id="a")
+
+
 def test_a_timeout_leaves_the_outcome_unknown(wallet, proxy, client, recipient):
-    signed = threading.Event()
-    proxy.reject(503, "Unavailable", when=lambda _: signed.set() is None)
+    signed = proxy.reject(503, "Unavailable")
     abandoned = wallet.pay_async(recipient, 5, id="a")
     signed.wait()
     assert abandoned.cancel()
@@ -159,7 +176,7 @@ def test_only_a_trusted_node_causes_a_new_nonce(proxy, client, signer, recipient
     rival = sign(100)
 
     def take_the_nonce(request):
-        if request.transaction:
+        if request.transactions:
             client.submit(rival)
             client.wait_for_receipt(rival.id)
         return request.forward()

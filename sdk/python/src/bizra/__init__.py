@@ -23,6 +23,7 @@ from .errors import (
     AddressError,
     BizraError,
     DecodeError,
+    HistoryChanged,
     InvalidReceipt,
     JournalError,
     NotApplied,
@@ -30,15 +31,17 @@ from .errors import (
     PaymentConflict,
     RequestError,
     SignerError,
+    StoreError,
 )
 from .events import Event, Position
 from .journal import FileJournal, Journal, JournalEntry
 from .receipt import VerifiedReceipt, verify_receipt
 from .responses import Account, AccountKeys, Asset, Chain, Holding, Receipt
 from .signer import Signer
+from .status import Blocker, PaymentStatus
 from .transaction import Atomic, Kind, Transaction, Transfer, UnsignedTransaction
 from .validators import ValidatorList
-from .wallet import Wallet
+from .wallet import Sponsor, Wallet
 
 __all__ = [
     "COIN",
@@ -52,6 +55,7 @@ __all__ = [
     "AssetDefinition",
     "Atomic",
     "BizraError",
+    "Blocker",
     "Burn",
     "Chain",
     "Clawback",
@@ -60,6 +64,7 @@ __all__ = [
     "DecodeError",
     "Event",
     "FileJournal",
+    "HistoryChanged",
     "Holding",
     "InvalidReceipt",
     "Journal",
@@ -71,6 +76,7 @@ __all__ = [
     "OutcomeUnknown",
     "Pay",
     "PaymentConflict",
+    "PaymentStatus",
     "Position",
     "Powers",
     "Receipt",
@@ -81,6 +87,8 @@ __all__ = [
     "SetKeys",
     "Signer",
     "SignerError",
+    "Sponsor",
+    "StoreError",
     "Transaction",
     "Transfer",
     "UnsignedTransaction",

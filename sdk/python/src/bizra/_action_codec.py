@@ -1,7 +1,7 @@
 """The encoding of action bodies and key lists in format 2.
 
-The writers check only that a value fits its field. The readers enforce the other rules, and every transaction that the
-SDK builds passes through them.
+The writers check only that a value fits its field. The readers enforce the other rules, and every action list that a
+caller provides passes through them.
 """
 
 import re

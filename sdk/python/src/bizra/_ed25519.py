@@ -41,10 +41,28 @@ def verify_cofactored(public_key: bytes, message: bytes, signature: bytes) -> bo
     return _has_small_order(_add(_add(r, _multiply(k, a)), _multiply(_ORDER - s, base)))
 
 
+@lru_cache(maxsize=4096)
 def is_safe_key(public_key: bytes) -> bool:
     """Returns false if no key can sign for this public key, or if anyone can."""
-    point = _decode(public_key)
-    return point is not None and not _has_small_order(point)
+    # Every payment needs this check, so it avoids the square root of x² = u/v.
+    yy = (int.from_bytes(public_key, "little") % 2**255) ** 2 % _P
+    u, v = yy - 1, (_D * yy + 1) % _P
+    # The points of order 1 and 2 have x = 0, those of order 4 have y = 0, and those of order 8 have x² + y² = 0.
+    return u * yy * (u + yy * v) % _P != 0 and _is_square(u * v % _P)
+
+
+def _is_square(value: int) -> bool:
+    """Computes the Jacobi symbol of a nonzero field element by quadratic reciprocity."""
+    modulus, flips = _P, 0
+    while value:
+        if not value & 1:
+            zeros = (value & -value).bit_length() - 1
+            value >>= zeros
+            if zeros & 1 and modulus & 7 in (3, 5):
+                flips ^= 2
+        flips ^= value & 2 & modulus
+        value, modulus = modulus % value, value
+    return not flips
 
 
 @lru_cache(maxsize=256)  # A journal repeats the same few signers.

@@ -1,21 +1,23 @@
 """HTTP requests with deadlines over a pool of kept-alive connections. Every failure is a `RequestError`."""
 
+import encodings.idna  # noqa: F401 (a fork during the first connection's import of it would deadlock the child)
 import http.client
 import io
 import os
 import re
 import socket
 import ssl
-import threading
 import time
 from collections.abc import Callable, Generator, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from email.utils import mktime_tz, parsedate_tz
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
-from ._encoding import as_text, parse_json
-from .errors import RequestError
+from ._encoding import as_integer, as_text, parse_json
+from .errors import HistoryChanged, RequestError
+
+_T = TypeVar("_T")
 
 RESPONSE_MAX_BYTES = 4 * 2**20
 _IDLE_CONNECTIONS_MAX = 16
@@ -49,7 +51,7 @@ class _DeadlineReader(io.RawIOBase):
 
 
 class Transport:
-    """Sends requests to one base URL. It is thread-safe."""
+    """Sends requests to one base URL. It is thread-safe without locks, which a forked child could inherit held."""
 
     def __init__(
         self, url: str, token: str | Callable[[], str] | None, ca_file: str | os.PathLike[str] | None, timeout: float
@@ -64,15 +66,15 @@ class Transport:
         self._base_path = parts.path.rstrip("/")
         self._token = token
         self._timeout = timeout
-        self._lock = threading.Lock()
-        self._idle: list[http.client.HTTPConnection] = []
+        self._pool: tuple[int, list[http.client.HTTPConnection]] = os.getpid(), []
+        # The monotonic time until which the last response asks background work to wait.
+        self.pause_until = 0.0
 
     def request(self, path: str, body: bytes | None = None, wait: float = 0) -> Any:
         """Sends a GET, or a POST of `body`, and returns the JSON response. `wait` extends the deadline."""
         headers = self._authorization() | ({} if body is None else {"Content-Type": "application/json"})
         deadline = time.monotonic() + self._timeout + wait
-        with self._lock:
-            idle = self._idle.pop() if self._idle else None
+        idle = self._take_idle()
         with self._translate_errors():
             if idle is not None:
                 try:
@@ -102,9 +104,22 @@ class Transport:
             connection.close()
 
     def close(self) -> None:
-        with self._lock:
-            while self._idle:
-                self._idle.pop().close()
+        while idle := self._take_idle():
+            idle.close()
+
+    def _idle(self) -> list[http.client.HTTPConnection]:
+        """Returns this process's idle connections. On an inherited one, it could read another process's response."""
+        owner, connections = self._pool
+        if owner != os.getpid():
+            self._pool = os.getpid(), []
+            for connection in connections:
+                connection.close()
+        return self._pool[1]
+
+    def _take_idle(self) -> http.client.HTTPConnection | None:
+        with suppress(IndexError):
+            return self._idle().pop()
+        return None
 
     def _authorization(self) -> dict[str, str]:
         token = ((self._token() if callable(self._token) else self._token) or "").strip()
@@ -154,13 +169,15 @@ class Transport:
         except BaseException:
             connection.close()
             raise
-        with self._lock:
-            if len(self._idle) < _IDLE_CONNECTIONS_MAX and not response.will_close:
-                self._idle.append(connection)
-            else:
-                connection.close()
-        if not 200 <= response.status < 300:
-            raise _rejection(response, content)
+        if len(idle := self._idle()) < _IDLE_CONNECTIONS_MAX and not response.will_close:
+            idle.append(connection)
+        else:
+            connection.close()
+        rejection = None if 200 <= response.status < 300 else _rejection(response, content)
+        pause = max(_rate_limit_pause(response), rejection.retry_after if rejection else 0)
+        self.pause_until = time.monotonic() + pause
+        if rejection:
+            raise rejection
         try:
             return parse_json(content)
         except ValueError as error:
@@ -178,6 +195,13 @@ class Transport:
             raise RequestError("NoResponse", f"{server}: {error!r:.200}", transient=True) from error
 
 
+def convert_response(body: Any, convert: Callable[[Any], _T]) -> _T:
+    try:
+        return convert(body)
+    except (ValueError, LookupError, TypeError, AttributeError) as error:
+        raise bad_response(repr(error)) from error
+
+
 def bad_response(detail: str) -> RequestError:
     return RequestError("BadResponse", f"the response is not from a BIZRA REST API: {detail}", transient=True)
 
@@ -188,6 +212,8 @@ def problem_error(status: int, content: bytes, retry_after: float = 0) -> Reques
     try:
         problem = parse_json(content)
         reason, detail = as_text(problem["title"]), as_text(problem["detail"])
+        if reason == "HistoryChanged":
+            return HistoryChanged(detail, as_integer(problem["commonHeight"]))
         transient = transient or problem.get("retry") is True
     except (ValueError, KeyError, TypeError):
         reason, detail = "HttpError", f"status {status}: {content[:200].decode(errors='replace')!r}"
@@ -202,6 +228,16 @@ def _rejection(response: http.client.HTTPResponse, content: bytes) -> RequestErr
     elif (date := parsedate_tz(header)) and date[0] <= 9999:
         seconds = max(0, mktime_tz(date) - time.time())
     return problem_error(response.status, content, min(seconds, _RETRY_AFTER_MAX_SECONDS))
+
+
+def _rate_limit_pause(response: http.client.HTTPResponse) -> float:
+    """Spreads the second half of a gateway's quota over the rest of its period, with room for other replicas."""
+    headers = [response.headers.get(f"x-ratelimit-{name}", "") for name in ("limit", "remaining", "reset")]
+    numbers = [int(number[0]) for header in headers if (number := re.match("[0-9]{1,10}", header))]
+    if len(numbers) < len(headers):
+        return 0
+    limit, remaining, reset = numbers
+    return min(4 * reset / (remaining + 4), _RETRY_AFTER_MAX_SECONDS) if 2 * remaining < limit else 0
 
 
 def _remaining(deadline: float) -> float:

@@ -2,12 +2,16 @@
 
 import re
 from dataclasses import dataclass
+from functools import lru_cache, reduce
+from operator import xor
 
 from .errors import AddressError
 
 _PREFIX = "bizra"
 _ALPHABET = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
 _GENERATOR = (0x3B6A57B2, 0x26508E6D, 0x1EA119FA, 0x3D4233DD, 0x2A1462B3)
+# The sum of the generator's terms for each value of the five bits that overflow.
+_REDUCTIONS = [reduce(xor, (term for i, term in enumerate(_GENERATOR) if bits >> i & 1), 0) for bits in range(32)]
 _BECH32M = 0x2BC830A3
 # The 256 bits of a key and 4 bits of padding fill 52 characters.
 _DATA_CHARACTERS = 52
@@ -58,6 +62,7 @@ class Address:
         return f"Address.parse('{self}')"
 
 
+@lru_cache(maxsize=4096)
 def _decode_bech32m(text: str) -> bytes:
     if text not in (text.lower(), text.upper()):
         raise AddressError("the address mixes uppercase and lowercase letters")
@@ -86,8 +91,5 @@ def _residue(groups: list[int]) -> int:
     prefix = _PREFIX.encode()
     residue = 1
     for group in [*(byte >> 5 for byte in prefix), 0, *(byte & 31 for byte in prefix), *groups]:
-        overflow, residue = divmod(residue << 5 | group, 2**30)
-        for bit, term in enumerate(_GENERATOR):
-            if overflow >> bit & 1:
-                residue ^= term
+        residue = ((residue & 0x1FFFFFF) << 5 | group) ^ _REDUCTIONS[residue >> 25]
     return residue

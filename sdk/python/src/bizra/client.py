@@ -8,16 +8,17 @@ import time
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing
 from typing import Any, TypeVar
-from urllib.parse import urlencode
 
+from ._batch import Batches, submit_one
 from ._consensus import decode_headers
 from ._encoding import as_bytes, as_integer, as_text, check_unsigned
-from ._http import Transport, bad_response
+from ._http import Transport, bad_response, convert_response
 from ._retry import READ_RETRY_SECONDS, Backoff
+from ._subscription import Cursor, subscribe
 from .actions import Action
 from .address import Address
 from .errors import RequestError
-from .events import Event, Position, subscribe
+from .events import Event, Position
 from .responses import Account, AccountKeys, Asset, Chain, Holding, Receipt
 from .transaction import Atomic, Transaction, UnsignedTransaction
 
@@ -44,6 +45,7 @@ class Client:
         timeout: float = 10,
     ) -> None:
         self._transport = Transport(url, token, ca_file, timeout)
+        self._batches = Batches(self._transport, self.poll_receipt)
 
     def __enter__(self) -> "Client":  # noqa: PYI034 (`Self` needs Python 3.11)
         return self
@@ -124,14 +126,27 @@ class Client:
 
     def submit(self, transaction: Transaction) -> None:
         """Submits a transaction and returns when it is admitted. This does not retry; `Wallet.pay` does."""
-        body = json.dumps({"transaction": transaction.encoded.hex()}).encode()
-        self._transport.request("/v1/transactions", body)
+        submit_one(self._transport, transaction.encoded)
+
+    def submit_batch(
+        self, transactions: Iterable[Transaction], *, wait: float = 0
+    ) -> list[Receipt | RequestError | None]:
+        """Submits transactions without retries, and waits up to `wait` seconds for their outcomes.
+
+        Each result is a receipt, a rejection, or None for a pending transaction. A list above the node's limit takes
+        several requests, each with its own wait. A node without the batch route gets two requests per transaction.
+        """
+        encoded = [transaction.encoded for transaction in transactions]
+        results: list[Receipt | RequestError | None] = []
+        while len(results) < len(encoded):
+            results += self._batches.submit_some(encoded[len(results) :], wait)
+        return results
 
     def poll_receipt(self, transaction_id: str, *, wait: float = 0) -> Receipt | None:
         """Requests a receipt without retries. The node waits for up to `wait` seconds. None proves nothing."""
         path = f"{_transaction_path(transaction_id)}?waitMilliseconds={round(wait * 1000)}"
         try:
-            receipt = _convert(self._transport.request(path, wait=wait), Receipt.from_json)
+            receipt = convert_response(self._transport.request(path, wait=wait), Receipt.from_json)
         except RequestError as error:
             if error.reason == "NotFound":
                 return None
@@ -165,24 +180,32 @@ class Client:
         start: Position | str | None = None,
         after: Position | str | None = None,
         types: Iterable[str] = (),
+        accounts: Iterable[Address | str] = (),
+        assets: Iterable[int] = (),
         follow: bool = True,
+        on_progress: Callable[[str], object] | None = None,
     ) -> Generator[Event, None, None]:
         """Yields each event once and in order, across reconnects.
 
-        The events begin at `start`, or after `after`, or else with the first block after this call. Without `follow`,
-        they end at the latest block. Closing the generator closes its connection.
+        The events begin at `start`, or after the cursor or position `after`, or else with the first block after this
+        call. They match each of `types`, `accounts` and `assets` that is not empty. Without `follow`, they end at the
+        latest block. The generator calls `on_progress` with the cursor when that advances without an event, and raises
+        `HistoryChanged` if the cursor's block was replaced. Closing the generator closes its connection.
         """
         if start is not None and after is not None:
             raise ValueError("give either start or after, not both")
         query = {"follow": "true" if follow else "false"}
         if names := types if isinstance(types, str) else ",".join(types):
             query["types"] = names
+        if addresses := ",".join(Address.parse(account).hex() for account in accounts):
+            query["accounts"] = addresses
+        if numbers := ",".join(str(check_unsigned("an asset", asset, 32)) for asset in assets):
+            query["assets"] = numbers
         if start is not None:
             query["from"] = str(Position.parse(start))
         elif after is None:
             query["from"] = str(Position(self.chain().finalized_height + 1, 0))
-        last = None if after is None else Position.parse(after)
-        return subscribe(self._transport, f"/v1/events?{urlencode(query)}", last, follow)
+        return subscribe(self._transport, query, None if after is None else Cursor.parse(str(after)), on_progress)
 
     def export_receipt(self, transaction_id: str, *, timeout: float = 120) -> str:
         """Returns the content of an offline receipt file for a finalized transaction.
@@ -217,6 +240,31 @@ class Client:
         }
         return json.dumps(receipt, indent=2) + "\n"
 
+    def validator_changes(self, epoch: int = 0) -> list[str]:
+        """Returns the links at which the validators change, from `epoch` to the current epoch or a chain restart.
+
+        `ValidatorList.advance` verifies them. An older node returns the links of all epochs.
+        """
+
+        def convert(body: Any) -> tuple[list[str], int]:
+            page = [as_text(entry["link"]) for entry in body["epochs"]]
+            return page, as_integer(body.get("next", epoch + len(page)))
+
+        links: list[str] = []
+        selection = "&changesOnly=true"
+        while True:
+            try:
+                page, following = self._read(f"/v1/epochs?from={epoch:d}{selection}", convert)
+            except RequestError as error:
+                if error.reason != "BadRequest" or not selection:
+                    raise
+                selection = ""
+                continue
+            if following <= epoch:
+                return links
+            links += page
+            epoch = following
+
     def _read(
         self, path: str, convert: Callable[[Any], _T], backoff: Backoff | None = None, awaited: tuple[str, ...] = ()
     ) -> _T:
@@ -224,7 +272,7 @@ class Client:
         backoff = backoff or Backoff(READ_RETRY_SECONDS)
         while True:
             try:
-                return _convert(self._transport.request(path), convert)
+                return convert_response(self._transport.request(path), convert)
             except RequestError as error:
                 if not error.transient and error.reason not in awaited:
                     raise
@@ -243,10 +291,3 @@ def _transaction_path(transaction_id: str) -> str:
     if not re.fullmatch("[0-9a-fA-F]{64}", transaction_id):
         raise ValueError("a transaction ID must be 64 hex digits")
     return f"/v1/transactions/{transaction_id.lower()}"
-
-
-def _convert(body: Any, convert: Callable[[Any], _T]) -> _T:
-    try:
-        return convert(body)
-    except (ValueError, LookupError, TypeError, AttributeError) as error:
-        raise bad_response(repr(error)) from error

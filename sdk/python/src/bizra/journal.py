@@ -1,4 +1,4 @@
-"""The durable record of signed payments, with which a wallet survives a crash."""
+"""The durable record of signed payments, with which a single wallet without a store survives a crash."""
 
 import json
 import os
@@ -13,7 +13,10 @@ from .errors import JournalError
 
 @dataclass(frozen=True)
 class JournalEntry:
-    """One signed version of the payment `id`. On a cancellation, `cancels` is the reason for it."""
+    """One signed version of the payment `id`. On a cancellation, `cancels` is the reason for it.
+
+    If `transaction` is empty or ends in 64 zero bytes, the entry records that the payment was not applied.
+    """
 
     id: str
     transaction: bytes
@@ -24,7 +27,7 @@ class Journal(Protocol):
     """Storage for the entries of one wallet. The wallet never makes concurrent calls."""
 
     def load(self) -> Iterable[JournalEntry]:
-        """Returns all entries, in the order in which they were appended."""
+        """Returns all entries, in the order in which they were appended. The wallet calls this around its appends."""
 
     def append(self, entry: JournalEntry) -> None:
         """Returns only when the entry is durable."""
@@ -35,6 +38,7 @@ class FileJournal:
 
     def __init__(self, path: str | os.PathLike[str]) -> None:
         self._path = os.path.abspath(path)
+        self._loaded_bytes = 0
         try:
             self._file = open(self._path, "a+b", buffering=0, opener=_open_private)  # noqa: SIM115
         except OSError as error:
@@ -52,25 +56,32 @@ class FileJournal:
         content = self._file.readall()
         *lines, tail = content.split(b"\n")
         entries = [self._parse(line, number) for number, line in enumerate(lines, start=1)]
+        self._loaded_bytes = len(content)
         if _is_torn(tail):
-            self._file.truncate(len(content) - len(tail))
+            self._loaded_bytes = self._file.truncate(len(content) - len(tail))
         elif tail:
             # Only the newline is missing. An editor may have removed it after the payment was sent.
             entries.append(self._parse(tail, len(lines) + 1))
-            self._file.write(b"\n")
+            self._loaded_bytes += self._file.write(b"\n")
         # The previous process may have stopped between its last write and the fsync.
         os.fsync(self._file.fileno())
         return entries
 
     def append(self, entry: JournalEntry) -> None:
-        fields = {"id": entry.id, "transaction": entry.transaction.hex()}
-        if entry.cancels is not None:
-            fields["cancels"] = entry.cancels
-        line = json.dumps(fields).encode() + b"\n"
-        size = self._file.seek(0, os.SEEK_END)
+        self._extend([entry])
+
+    def close(self) -> None:
+        self._file.close()
+
+    def _size_bytes(self) -> int:
+        return os.fstat(self._file.fileno()).st_size
+
+    def _extend(self, entries: Iterable[JournalEntry]) -> int:
+        """Appends all entries with one fsync, or none. Returns their size in bytes."""
+        lines, size, written = b"".join(map(_format, entries)), self._size_bytes(), 0
         try:
-            while line:
-                line = line[self._file.write(line) :]
+            while written < len(lines):
+                written += self._file.write(lines[written:])
             os.fsync(self._file.fileno())
         except OSError:
             try:
@@ -79,9 +90,7 @@ class FileJournal:
                 # A further entry would turn the partial line into damage in the middle of the file.
                 self._file.close()
             raise
-
-    def close(self) -> None:
-        self._file.close()
+        return written
 
     def _lock_and_sync_directory(self) -> None:
         if sys.platform != "win32":
@@ -101,6 +110,13 @@ class FileJournal:
             return JournalEntry(as_text(fields["id"]), as_bytes(fields["transaction"]), cancels)
         except (ValueError, KeyError, TypeError) as error:
             raise JournalError(f"line {number} of the journal {self._path} is damaged") from error
+
+
+def _format(entry: JournalEntry) -> bytes:
+    fields = {"id": entry.id, "transaction": entry.transaction.hex()}
+    if entry.cancels is not None:
+        fields["cancels"] = entry.cancels
+    return json.dumps(fields).encode() + b"\n"
 
 
 def _open_private(path: str, flags: int) -> int:

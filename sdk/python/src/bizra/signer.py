@@ -16,9 +16,19 @@ _KEY_FILE_MAX_BYTES = 1024
 
 
 class Signer:
-    """Signs with one key. `sign` maps a message to its plain (not prehashed) 64-byte Ed25519 signature."""
+    """Signs with one key. `sign` maps a message to its plain (not prehashed) 64-byte Ed25519 signature.
 
-    def __init__(self, public_key: bytes | str | Address, sign: Callable[[bytes], bytes]) -> None:
+    A wallet makes up to `concurrency` calls of `sign` at once. Raise it for a thread-safe function that uses a network.
+    """
+
+    _is_local = False
+
+    def __init__(
+        self, public_key: bytes | str | Address, sign: Callable[[bytes], bytes], *, concurrency: int = 1
+    ) -> None:
+        if not isinstance(concurrency, int) or concurrency < 1:
+            raise ValueError("concurrency must be an int of at least 1")
+        self.concurrency = concurrency
         self.address = Address(public_key) if isinstance(public_key, bytes) else Address.parse(public_key)
         self._sign = sign
 
@@ -28,7 +38,9 @@ class Signer:
         if not isinstance(secret_key, bytes) or len(secret_key) != 32:
             raise SignerError("a secret key must be 32 bytes")
         key = Ed25519PrivateKey.from_private_bytes(secret_key)
-        return cls(key.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw), key.sign)
+        signer = cls(key.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw), key.sign)
+        signer._is_local = True
+        return signer
 
     @classmethod
     def from_key_file(cls, path: str | os.PathLike[str]) -> "Signer":
@@ -44,11 +56,13 @@ class Signer:
         return cls.from_secret_key(bytes.fromhex(digits))
 
     def sign(self, message: bytes) -> bytes:
-        """Returns a signature that has been verified against the public key."""
+        """Returns a signature. One from an external function is verified against the public key."""
         try:
             signature = self._sign(message)
         except Exception as error:
             raise SignerError(f"the signer failed: {error!r}") from error
+        if self._is_local:
+            return signature
         if not isinstance(signature, bytes | bytearray | memoryview):
             raise SignerError(f"the signer must return bytes, not {type(signature).__name__}")
         signature = bytes(signature)

@@ -22,6 +22,9 @@ _CHAIN_ID = re.compile("[a-z0-9-]{1,32}")
 _HEADER = struct.Struct(">B32s32sQQQ")
 _SIGNING_PREFIXES = {1: b"bizra/v1/transaction\0", 2: b"bizra/v2/transaction\0"}
 
+# The chain ID, the sender, the nonce, the fee and the expiry height.
+_Header = tuple[str, Address, int, int, int]
+
 
 class Kind(IntEnum):
     """The kind of a transaction, named as in events."""
@@ -62,9 +65,9 @@ class Transfer:
 
     def sign(self, signer: Signer, *, chain_id: str, nonce: int, fee: int, expiry_height: int) -> "Transaction":
         """Signs this transfer without contacting a node."""
-        unsigned = b"\1" + _write_header(Kind.Transfer, chain_id, signer.address, nonce, fee, expiry_height)
-        unsigned += struct.pack(">32sQH", self.recipient.public_key, self.amount, len(self.memo)) + self.memo
-        return Transaction.decode(unsigned + signer.sign(_SIGNING_PREFIXES[1] + unsigned))
+        header = (chain_id, signer.address, nonce, fee, expiry_height)
+        unsigned = encode_transfer(self.recipient, self.amount, self.memo, header)
+        return Transaction.decode(unsigned + signer.sign(signing_message(unsigned)))
 
 
 @dataclass(frozen=True, init=False)
@@ -92,17 +95,9 @@ class Atomic:
         """Encodes the actions in format 2 without contacting a node. All keys in `signers` must then sign."""
         if not re.fullmatch("[0-9a-fA-F]{64}", genesis_hash):
             raise ValueError("genesis_hash must be 64 hex digits")
-        sender, keys = Address.parse(sender), set(map(Address.parse, signers))
-        kinds = [kind_of(action) for action in self.actions]
-        parties = _parties(sender, self.actions)
-        _check_counts(len(keys), len(parties), len(kinds))
-        parts = [_SIGNING_PREFIXES[2], b"\2", _write_header(len(keys), chain_id, sender, nonce, fee, expiry_height)]
-        parts += [bytes.fromhex(genesis_hash), bytes([len(parties) - 1]), *(party.public_key for party in parties[1:])]
-        parts.append(bytes([len(kinds)]))
-        for kind, action in zip(kinds, self.actions, strict=True):
-            parts += [bytes([kind, parties.index(Address.parse(action.party))]), write_body(action)]
-        parts += [len(self.memo).to_bytes(2, "big"), self.memo, write_keys(keys)]
-        return UnsignedTransaction.decode(b"".join(parts))
+        header = (chain_id, Address.parse(sender), nonce, fee, expiry_height)
+        unsigned = encode_atomic(self, set(map(Address.parse, signers)), genesis_hash, header)
+        return UnsignedTransaction.decode(signing_message(unsigned))
 
 
 @dataclass(frozen=True)
@@ -137,7 +132,7 @@ class Transaction(_Fields):
     @property
     def message(self) -> bytes:
         """The bytes that each signer signed."""
-        return _SIGNING_PREFIXES[self.encoded[0]] + self.encoded[: -_SIGNATURE_BYTES * len(self.signers)]
+        return signing_message(self.encoded[: -_SIGNATURE_BYTES * len(self.signers)])
 
     def has_valid_signature(self) -> bool:
         """Checks every signature. In either format, only the ledger knows whether the keys may act for an account."""
@@ -177,6 +172,35 @@ class UnsignedTransaction(_Fields):
 
         unsigned = self.message.removeprefix(_SIGNING_PREFIXES[2])
         return Transaction.decode(unsigned + b"".join(map(signature_of, self.signers)))
+
+
+def encode_transfer(recipient: Address, amount: int, memo: bytes, header: _Header) -> bytes:
+    """Returns a transaction in format 1 without its signature."""
+    body = struct.pack(">32sQH", recipient.public_key, amount, len(memo)) + memo
+    return b"\1" + _write_header(Kind.Transfer, *header) + body
+
+
+def encode_atomic(body: Atomic, keys: set[Address], genesis_hash: str, header: _Header) -> bytes:
+    """Returns a transaction in format 2 without its signatures. Only decoding checks all of its rules."""
+    kinds = [kind_of(action) for action in body.actions]
+    parties = _parties(header[1], body.actions)
+    _check_counts(len(keys), len(parties), len(kinds))
+    parts = [b"\2", _write_header(len(keys), *header), bytes.fromhex(genesis_hash)]
+    parts += [bytes([len(parties) - 1]), *(party.public_key for party in parties[1:]), bytes([len(kinds)])]
+    for kind, action in zip(kinds, body.actions, strict=True):
+        parts += [bytes([kind, parties.index(Address.parse(action.party))]), write_body(action)]
+    parts += [len(body.memo).to_bytes(2, "big"), body.memo, write_keys(keys)]
+    return b"".join(parts)
+
+
+def signing_message(unsigned: bytes) -> bytes:
+    return _SIGNING_PREFIXES[unsigned[0]] + unsigned
+
+
+def transaction_id(encoded: bytes) -> str:
+    """Returns the ID of a well-formed transaction. In format 2, it does not cover the signatures."""
+    covered = encoded[: -_SIGNATURE_BYTES * encoded[1]] if encoded[0] == 2 else encoded
+    return sha256(b"bizra/v1/transaction-id\0", covered).hex()
 
 
 def _memo_bytes(memo: bytes | str) -> bytes:
@@ -226,7 +250,7 @@ def _decode(encoded: bytes) -> _Fields:
         signers = read_keys(reader, kind_or_signers)
     else:
         genesis_hash, kind, body, signers = None, kind_or_signers, _read_body(reader, kind_or_signers), (sender,)
-    id = sha256(b"bizra/v1/transaction-id\0", reader.since(0) if version == 2 else encoded).hex()
+    id = transaction_id(encoded)
     reader.take(_SIGNATURE_BYTES * len(signers))
     reader.finish()
     chain_id = padded_chain_id.rstrip(b"\0").decode("latin-1")

@@ -1,39 +1,57 @@
-"""Exactly-once payments from one account. docs/sdks.md specifies the behavior that all SDKs share."""
+"""Exactly-once payments from one account. docs/sdks.md describes the behavior that all SDKs share."""
 
 import concurrent.futures
 import os
+import sys
 import threading
-import time
 import uuid
-from collections.abc import Iterable
-from concurrent.futures import Future, ThreadPoolExecutor
+import weakref
+from collections.abc import Iterable, Sequence
+from concurrent.futures import Future
+from contextlib import suppress
+from dataclasses import dataclass
 
 from . import _ed25519
-from ._delivery import Delivery
 from ._encoding import check_unsigned
-from ._payment import Issuer, Payment
-from ._queue import Queue, resolve
-from .actions import COIN, KEYS_MAX
+from ._retry import with_retries
+from ._wallet.calls import Call
+from ._wallet.context import Context, is_transient
+from ._wallet.delivery import Delivery
+from ._wallet.intake import Intake
+from ._wallet.keyring import Keyring, Signers
+from ._wallet.sql_store import check_id
+from ._wallet.storage import Storage, resolve_location
+from .actions import COIN, KEYS_MAX, Action, Clawback, Mint, Pay
 from .address import Address
 from .client import Client
-from .errors import AddressError, JournalError, NotApplied, OutcomeUnknown, PaymentConflict, RequestError, SignerError
-from .journal import FileJournal, Journal
-from .responses import Account, Chain, Receipt
+from .errors import AddressError, JournalError, NotApplied, OutcomeUnknown
+from .journal import Journal
+from .responses import Receipt
 from .signer import Signer
-from .transaction import Transfer
+from .status import PaymentStatus
+from .transaction import Atomic
 
-_REFRESH_SECONDS = 10
+
+@dataclass(frozen=True)
+class Sponsor:
+    """A sponsor's account that has set its keys, and as many signers as its threshold requires."""
+
+    account: Address | str
+    signers: Sequence[Signer]
 
 
 class Wallet:
-    """Pays from one account. It is thread-safe.
+    """Pays from one account, and delivers its open payments until `close`. It is thread-safe.
 
     `account` defaults to the signer's address. For an account that has set its keys, give its address and as many
-    signers as its threshold requires. All of them sign every payment.
+    signers as its threshold requires. All of them sign every payment. A `sponsor` sends them and pays their fees.
 
-    `journal` is a `Journal` or the path of a journal file. Without one, a payment's ID is forgotten when the process
-    ends. With `trust_node`, a payment is signed with a new nonce if the node says that another transaction used its
-    nonce; a node that lies can then collect the payment twice.
+    `store` is the path of a SQLite file or a PostgreSQL URL, which any number of wallets can share. `journal` is a
+    `Journal` or the path of a journal file, for one wallet. With both, the journal is imported into the store. With
+    neither, a payment's ID is forgotten when the process ends.
+
+    With `trust_node`, a payment is signed with a new nonce if the node says that another transaction used its nonce; a
+    node that lies can then collect the payment twice.
     """
 
     def __init__(
@@ -42,30 +60,23 @@ class Wallet:
         signer: Signer | Iterable[Signer],
         *,
         account: Address | str | None = None,
+        store: str | os.PathLike[str] | None = None,
         journal: Journal | str | os.PathLike[str] | None = None,
+        sponsor: Signer | Sponsor | None = None,
         trust_node: bool = False,
     ) -> None:
-        signers = list(signer) if isinstance(signer, Iterable) else [signer]
-        if not 1 <= len(signers) <= (1 if account is None else KEYS_MAX):
-            raise ValueError(f"a wallet needs one signer, or an account and 1 to {KEYS_MAX} signers")
-        self.address = signers[0].address if account is None else Address.parse(account)
-        self._client = client
-        self._file: FileJournal | None = None
-        if isinstance(journal, str | os.PathLike):
-            journal = self._file = FileJournal(journal)
-        self._issuer = Issuer(self.address, signers, journal)
-        try:
-            self._payments = self._issuer.restore()
-        except BaseException:
-            self._close_file()
-            raise
-        self._queue = Queue()
-        self._delivery = Delivery(client, self._issuer, self._queue, self._start, trust_node)
-        # One thread signs new payments in the order of the calls, so that `pay_async` never blocks.
-        self._intake = ThreadPoolExecutor(1, "bizra-wallet")
-        self._state: tuple[Chain, Account] | None = None
-        self._refreshed_at = 0.0
-        self._refresh_failure: tuple[float, RequestError] | None = None
+        self._owner = self._sender = _party("a wallet", signer, account)
+        if isinstance(sponsor, Sponsor):
+            self._sender = _party("a sponsor", sponsor.signers, sponsor.account)
+        elif sponsor is not None:
+            self._sender = _party("a sponsor", sponsor, None)
+        self.address = self._owner[0]
+        self._client, self._journal, self._trust_node = client, journal, trust_node
+        self._location = None if store is None else resolve_location(store)
+        self._is_closed = False
+        # By process ID, because a forked child inherits no threads, and may inherit locks that are held.
+        self._start_locks: dict[int, threading.Lock] = {}
+        self._running = os.getpid(), self._start()
 
     def __enter__(self) -> "Wallet":  # noqa: PYI034 (`Self` needs Python 3.11)
         return self
@@ -87,17 +98,10 @@ class Wallet:
         """Pays `amount` base units of `asset` and returns the receipt, or raises `NotApplied` or `OutcomeUnknown`.
 
         A call with a known `id` never pays again; it returns the outcome of that payment. The default fee is the
-        chain's minimum. Without `timeout`, in seconds, the call waits indefinitely once the payment is signed.
+        chain's minimum. Without `timeout`, in seconds, the call waits indefinitely once the payment is stored.
         """
         id = uuid.uuid4().hex if id is None else id
-        waiter = self.pay_async(to, amount, asset=asset, memo=memo, fee=fee, id=id)
-        try:
-            concurrent.futures.wait([waiter], timeout)
-        finally:
-            timed_out = waiter.cancel()
-        if timed_out:
-            raise OutcomeUnknown("Timeout", f"the payment has no outcome after {timeout} s", id)
-        return waiter.result()
+        return self._await(self.pay_async(to, amount, asset=asset, memo=memo, fee=fee, id=id), id, timeout)
 
     def pay_async(
         self,
@@ -109,130 +113,141 @@ class Wallet:
         fee: int | None = None,
         id: str | None = None,
     ) -> Future[Receipt]:
-        """Like `pay`, but returns at once. Cancelling the future ends the wait, and does not cancel the payment."""
-        transfer = Transfer(to, amount, memo)
-        check_unsigned("asset", asset, bits=32)
-        if fee is not None:
-            check_unsigned("fee", fee)
-        if id is not None and not (isinstance(id, str) and id):
-            raise ValueError("id must be a string that is not empty")
-        if not _ed25519.is_safe_key(transfer.recipient.public_key):
-            raise AddressError("the recipient is not a usable public key, so the payment would be lost")
-        waiter: Future[Receipt] = Future()
-        request = Payment(id or uuid.uuid4().hex, asset, transfer, fee)
-        self._intake.submit(self._accept, request, waiter, time.monotonic())
-        return waiter
+        """Like `pay`, but returns at once. Canceling the future ends the wait, and does not cancel the payment."""
+        pay = Pay(self.address, check_unsigned("asset", asset, 32), Address.parse(to), check_unsigned("amount", amount))
+        context, request = self._context(), Atomic([pay], memo)
+        # With fewer keys, every payment is within the size limit.
+        if len(context.keyring.signers) > KEYS_MAX:
+            context.keyring.normalize(request, ())
+        return context.calls.add(self._call(id, request, fee, ()))
+
+    def execute(
+        self,
+        actions: Iterable[Action],
+        *,
+        memo: bytes | str = b"",
+        fee: int | None = None,
+        id: str | None = None,
+        co_signers: Iterable[Signer] = (),
+        timeout: float | None = None,
+    ) -> Receipt:
+        """Performs all of 1 to 16 actions or none, with the guarantee of `pay`.
+
+        `co_signers` sign for the other parties, and for the keys that an action adds.
+        """
+        id = uuid.uuid4().hex if id is None else id
+        return self._await(self.execute_async(actions, memo=memo, fee=fee, id=id, co_signers=co_signers), id, timeout)
+
+    def execute_async(
+        self,
+        actions: Iterable[Action],
+        *,
+        memo: bytes | str = b"",
+        fee: int | None = None,
+        id: str | None = None,
+        co_signers: Iterable[Signer] = (),
+    ) -> Future[Receipt]:
+        """Like `execute`, but returns at once."""
+        context, co_signers = self._context(), tuple(co_signers)
+        request = context.keyring.normalize(Atomic(actions, memo), co_signers)
+        if self.address not in (context.keyring.sender, *(action.party for action in request.actions)):
+            raise ValueError("the wallet's account performs none of the actions; use a wallet of the sponsor instead")
+        return context.calls.add(self._call(id, request, fee, co_signers))
+
+    def status(self, id: str) -> PaymentStatus | None:
+        """Returns what the store holds for an ID, or None. None does not prove that no call is about to store it."""
+        context, ids = self._context(), [self._check_id(id)]
+        if context.storage.history:
+            with_retries(context.prepare, is_transient)
+        if not (records := with_retries(lambda: context.store.get(context.account, ids), is_transient)):
+            return None
+        [record], blocker = records, context.blocker
+        if (outcome := record.outcome) and outcome.reason is None:
+            return PaymentStatus(id, "Applied", record.nonce, record.receipt())
+        if outcome:
+            return PaymentStatus(id, "NotApplied", record.nonce, record.receipt(), outcome.reason, outcome.detail)
+        if not record.is_open:
+            return PaymentStatus(id, "Unknown", record.nonce)
+        is_held_up = blocker and record.sender == context.sender and blocker.nonce <= record.signed_nonce
+        return PaymentStatus(id, "Open", record.nonce, blocker=blocker if is_held_up else None)
+
+    def wait(self, id: str, timeout: float | None = None) -> Receipt:
+        """Returns the result of `pay` or `execute` for a stored ID. Another ID raises `OutcomeUnknown`."""
+        return self._await(self._context().calls.add(Call(self._check_id(id))), id, timeout)
+
+    def cancel(self, id: str, timeout: float | None = None) -> PaymentStatus:
+        """Tries to cancel a payment, and returns its final status, which can be `Applied`.
+
+        An unused ID can never be paid afterward. After `OutcomeUnknown`, call `cancel` again.
+        """
+        with suppress(NotApplied):
+            self._await(self._context().calls.add(Call(self._check_id(id), cancels=True)), id, timeout)
+        if (status := self.status(id)) is None:
+            raise OutcomeUnknown("UnknownId", "the store no longer has a payment with this ID", id)
+        return status
 
     def resume(self) -> dict[str, Future[Receipt]]:
-        """Delivers the open payments, including those in the journal, and returns their futures by ID."""
-        self._start()
-        waiters: dict[str, Future[Receipt]] = {id: Future() for id in self._queue.open_ids()}
-        for id, waiter in waiters.items():
-            self._watch(self._payments[id], waiter)
-        return waiters
+        """Returns futures by ID for the open payments, and for those that a journal had left unfinished."""
+        context = self._context()
+        with_retries(context.prepare, is_transient)
+        records = with_retries(lambda: context.store.open(context.sender, sys.maxsize), is_transient)
+        ids = context.storage.unclaimed | {record.id: None for record in records if record.account == context.account}
+        return {id: context.calls.add(Call(id)) for id in ids}
 
     def close(self) -> None:
-        """Stops the delivery and closes the journal file. Calls that wait fail with `OutcomeUnknown`."""
-        self._delivery.closed.set()
-        self._intake.shutdown()
-        self._queue.release_waiters("Closed", "the wallet was closed")
-        with self._issuer.lock:
-            self._close_file()
+        """Stops the delivery and closes the store or journal file. Calls that wait fail with `OutcomeUnknown`."""
+        self._is_closed = True
+        if self._running[0] == os.getpid():
+            self._running[1].close()
 
-    def _close_file(self) -> None:
-        if self._file is not None:
-            self._file.close()
+    def _start(self) -> Context:
+        keyring = Keyring(*self._owner, *self._sender)
+        storage = Storage(self._location, self._journal, keyring, self._trust_node)
+        context = Context(self._client, keyring, storage, self._trust_node)
+        threading.Thread(target=Intake(context).run, name="bizra-intake", daemon=True).start()
+        threading.Thread(target=Delivery(context).run, name="bizra-delivery", daemon=True).start()
+        weakref.finalize(self, context.abandon).atexit = False
+        return context
 
-    def _accept(self, request: Payment, waiter: Future[Receipt], requested_at: float) -> None:
-        if waiter.cancelled():
-            return
+    def _context(self) -> Context:
+        if self._is_closed:
+            raise RuntimeError("the wallet is closed")
+        if self._running[0] != (pid := os.getpid()):
+            if self._location is None:
+                raise JournalError("the wallet was created before a fork, so it could pay an ID twice; give it a store")
+            with self._start_locks.setdefault(pid, threading.Lock()):
+                if self._running[0] != pid:
+                    self._running = pid, self._start()
+        return self._running[1]
+
+    def _check_id(self, id: str) -> str:
+        if not (isinstance(id, str) and id):
+            raise ValueError("id must be a string that is not empty")
+        if self._location is not None:
+            check_id(id)
+        return id
+
+    def _call(self, id: str | None, request: Atomic, fee: int | None, co_signers: Signers) -> Call:
+        if fee is not None:
+            check_unsigned("fee", fee)
+        for action in request.actions:
+            if isinstance(action, (Pay, Mint, Clawback)) and not _ed25519.is_safe_key(action.recipient.public_key):
+                raise AddressError("the recipient is not a usable public key, so the payment would be lost")
+        return Call(uuid.uuid4().hex if id is None else self._check_id(id), request, fee, co_signers)
+
+    def _await(self, future: Future[Receipt], id: str, timeout: float | None) -> Receipt:
         try:
-            with self._issuer.lock:
-                payment = self._payments.get(request.id) or self._sign(request, requested_at)
-                if (payment.asset, payment.transfer) != (request.asset, request.transfer):
-                    raise PaymentConflict(f"payment {payment.id!r} has another recipient, asset, amount or memo")
-                if request.fee is None:
-                    payment.fee = None
-            self._watch(payment, waiter)
-        except Exception as error:  # noqa: BLE001 (the caller receives it through the future)
-            resolve(waiter, error)
+            concurrent.futures.wait([future], timeout)
+        finally:
+            timed_out = future.cancel()
+        if timed_out:
+            blocker = self._running[1].blocker
+            raise OutcomeUnknown("Timeout", f"the payment has no outcome after {timeout} s", id, blocker)
+        return future.result()
 
-    def _watch(self, payment: Payment, waiter: Future[Receipt]) -> None:
-        if self._queue.watch(payment, waiter):
-            threading.Thread(target=self._delivery.run, name="bizra-delivery", daemon=True).start()
 
-    def _sign(self, payment: Payment, requested_at: float) -> Payment:
-        if self._delivery.closed.is_set():
-            raise NotApplied("Closed", "nothing was signed: the wallet was closed")
-        try:
-            was_idle, state = self._queue.is_idle(), self._state
-            if state is None or was_idle or time.monotonic() - self._refreshed_at >= _REFRESH_SECONDS:
-                # Calls that waited behind a failed read share its error, instead of waiting 10 seconds each.
-                if self._refresh_failure and self._refresh_failure[0] > requested_at:
-                    raise self._refresh_failure[1]
-                state = self._refresh()
-            chain, account = state
-            if was_idle and self._queue.is_idle():
-                self._check(payment, chain, account)
-            self._issuer.sign_with_next_nonce(payment, chain)
-        except RequestError as error:
-            raise NotApplied(error.reason, f"nothing was signed: {error.detail}") from error
-        except SignerError as error:
-            raise NotApplied("SignerFailed", f"nothing was signed: {error}") from error
-        self._payments[payment.id] = payment
-        self._queue.add(payment)
-        return payment
-
-    def _check(self, payment: Payment, chain: Chain, account: Account) -> None:
-        """Refuses a payment for which an idle wallet lacks the keys or the funds."""
-
-        def require(reason: str, what: str, available: int, needed: int) -> None:
-            if available < needed:
-                raise NotApplied(
-                    reason,
-                    f"nothing was signed: the wallet of {self.address} has {available} {what}, and needs {needed}",
-                )
-
-        asset, amount = payment.asset, payment.transfer.amount
-        fee = chain.minimum_fee if payment.fee is None else payment.fee
-        require(
-            "InsufficientBalance", "base units of the coin", account.balance, fee + (amount if asset == COIN else 0)
-        )
-        if self._issuer.needs_format_2(asset):
-            keys = self._client.keys(self.address, min_height=account.height)
-            require("Unauthorized", "of the account's keys", len(self._issuer.keys & set(keys.keys)), keys.threshold)
-        if asset != COIN:
-            try:
-                holding = self._client.holding(asset, self.address, min_height=account.height)
-            except RequestError as error:
-                if error.reason == "NotFound":
-                    raise NotApplied("UnknownAsset", f"nothing was signed: {error.detail}") from error
-                raise
-            require("InsufficientBalance", f"base units of asset {asset}", holding.balance, amount)
-
-    def _start(self) -> None:
-        if self._state is None:
-            with self._issuer.lock:
-                if self._state is None:
-                    self._refresh()
-
-    def _refresh(self) -> tuple[Chain, Account]:
-        """Reads the chain and the account. The first read also queues the journal's unfinished payments."""
-        try:
-            chain = self._client.chain(min_height=self._queue.height)
-            account = self._client.account(self.address, min_height=self._queue.height)
-        except RequestError as error:
-            self._refresh_failure = (time.monotonic(), error)
-            raise
-        if self._state is None:
-            for payment in self._payments.values():
-                if any(version.transaction.chain_id != chain.chain_id for version in payment.versions):
-                    raise JournalError(f"payment {payment.id!r} in the journal is not for chain {chain.chain_id}")
-                if {version.transaction.genesis_hash for version in payment.versions} - {None, chain.genesis_hash}:
-                    raise JournalError(f"payment {payment.id!r} in the journal is for a chain with another genesis")
-            for payment in self._payments.values():
-                if payment.nonce >= account.nonce:
-                    self._queue.add(payment)
-        self._issuer.next_nonce = max(self._issuer.next_nonce, account.next_nonce)
-        self._state, self._refreshed_at = (chain, account), time.monotonic()
-        return self._state
+def _party(role: str, signer: Signer | Iterable[Signer], account: Address | str | None) -> tuple[Address, Signers]:
+    signers = tuple(signer) if isinstance(signer, Iterable) else (signer,)
+    if not 1 <= len(signers) <= (1 if account is None else KEYS_MAX):
+        raise ValueError(f"{role} needs one signer, or an account and 1 to {KEYS_MAX} signers")
+    return signers[0].address if account is None else Address.parse(account), signers

@@ -1,0 +1,72 @@
+"""Decides which requests of a group are refused without a signature."""
+
+from functools import cache
+
+from ..actions import COIN
+from ..responses import Account, Chain
+from ..transaction import Atomic
+from .context import Context
+from .keyring import Signers
+from .node import authorizes
+from .record import Outcome, single_payment
+from .store import Position
+
+
+class Budget:
+    """The sender's balance and next nonce, after the stored payments and those that were reserved."""
+
+    def __init__(self, context: Context, chain: Chain, account: Account, position: Position) -> None:
+        self.chain = chain
+        self.is_idle = not position.has_open
+        self._context, self._account = context, account
+        self._next_nonce = max(position.next_nonce, account.next_nonce)
+        self._balance = max(0, account.balance - position.cost)
+        self._keys, self._holding = cache(context.node.keys), cache(context.node.holding)
+        self._has_validator_or_stake = cache(context.node.has_validator_or_stake)
+
+    def reserve(self, cost: int) -> int:
+        """Returns the payment's nonce."""
+        self._balance -= cost
+        self._next_nonce += 1
+        self.is_idle = False
+        return self._next_nonce - 1
+
+    def refusal(self, request: Atomic, signers: Signers, fee: int, cost: int) -> Outcome | None:
+        sender = self._context.keyring.sender
+        if cost > self._balance:
+            detail = f"{sender} has {self._balance} base units of the coin after its open payments, and needs {cost}"
+            return _refuse("InsufficientBalance", detail)
+        if fee < self.chain.minimum_fee:
+            return _refuse("FeeTooLow", f"the fee is {fee}, and the chain's minimum is {self.chain.minimum_fee}")
+        if self._is_sender_unknown():
+            return _refuse("UnknownSender", f"{sender} has never held the coin; fund it, or give the wallet a sponsor")
+        # An open payment could change the keys and the holdings.
+        return self._check_payment(request, signers) if self.is_idle else None
+
+    def _is_sender_unknown(self) -> bool:
+        keyring = self._context.keyring
+        return (
+            self._account.balance == self._account.nonce == 0
+            and [signer.address for signer in keyring.sender_signers] == [keyring.sender]
+            and not self._has_validator_or_stake(self._context.sender)
+        )
+
+    def _check_payment(self, request: Atomic, signers: Signers) -> Outcome | None:
+        payer, keys = self._context.keyring.account, [signer.address for signer in signers]
+        pay = single_payment(request, payer)
+        if pay is None or (pay.asset == COIN and keys == [payer]):
+            return None
+        if not authorizes(self._keys(self._context.account), keys):
+            return _refuse("Unauthorized", f"the wallet has too few of the current keys of {payer}")
+        if pay.asset == COIN:
+            return None
+        if (holding := self._holding(pay.asset, self._context.account)) is None:
+            return _refuse("UnknownAsset", f"no asset has the number {pay.asset}")
+        if holding.balance < pay.amount:
+            detail = f"{payer} has {holding.balance} base units of asset {pay.asset}, and needs {pay.amount}"
+            return _refuse("InsufficientBalance", detail)
+        return None
+
+
+def _refuse(reason: str, detail: str) -> Outcome:
+    return Outcome(reason, f"nothing was signed: {detail}")

@@ -1,0 +1,138 @@
+"""The calls that are queued for intake or wait for an outcome. No method performs I/O."""
+
+import threading
+import time
+from collections import deque
+from collections.abc import Iterable, Sequence
+from concurrent.futures import Future, InvalidStateError
+from dataclasses import dataclass, field
+
+from ..errors import NotApplied, OutcomeUnknown
+from ..responses import Receipt
+from ..status import Blocker
+from ..transaction import Atomic
+from .keyring import Signers
+from .record import Record
+from .store import GROUP_MAX
+
+
+@dataclass(eq=False, slots=True)
+class Call:
+    """Without a `request`, the call only waits for its ID, or cancels it. `fee` is None for the chain's minimum."""
+
+    id: str
+    request: Atomic | None = None
+    fee: int | None = None
+    co_signers: Signers = ()
+    cancels: bool = False
+    future: Future[Receipt] = field(default_factory=Future)
+    # When the call was queued, and later when it began to wait.
+    since: float = field(default_factory=time.monotonic)
+    # The payment's nonce when the call began to wait.
+    nonce: int | None = None
+
+    def end(self, result: Receipt | Exception) -> None:
+        """Runs the caller's callbacks, so no lock may be held."""
+        try:
+            if isinstance(result, Exception):
+                self.future.set_exception(result)
+            else:
+                self.future.set_result(result)
+        except InvalidStateError:
+            pass  # The caller has left.
+
+    def end_unknown(self, reason: str, detail: str, blocker: Blocker | None = None) -> None:
+        self.end(OutcomeUnknown(reason, detail, self.id, blocker))
+
+    def answer(self, record: Record) -> None:
+        """Ends the call with a stored record that is not open."""
+        outcome, receipt = record.outcome, record.receipt()
+        if outcome is None:
+            detail = f"the node cannot tell which transaction used nonce {record.nonce}; use one with longer retention"
+            self.end_unknown("Pruned", detail)
+        elif outcome.reason is not None:
+            self.end(NotApplied(outcome.reason, outcome.detail, receipt))
+        else:
+            assert receipt is not None
+            self.end(receipt)
+
+
+class Calls:
+    """It is thread-safe. A time `before` protects the calls that began to wait after the caller's information."""
+
+    def __init__(self) -> None:
+        self.closed = threading.Event()
+        self.wake_delivery = threading.Event()
+        self._changed = threading.Condition()
+        self._queued: deque[Call] = deque()
+        self._group: list[Call] = []
+        self._waiting: dict[str, list[Call]] = {}
+
+    def add(self, call: Call) -> Future[Receipt]:
+        with self._changed:
+            if self.closed.is_set():
+                raise RuntimeError("the wallet is closed")
+            self._queued.append(call)
+            if len(self._queued) == 1:
+                self._changed.notify()
+        return call.future
+
+    def next_group(self) -> list[Call]:
+        """Waits for calls. Each stays in the group until it waits or ends. After `close`, the group is empty."""
+        with self._changed:
+            self._group = [call for call in self._group if call.nonce is None and not call.future.done()]
+            while not self.closed.is_set():
+                while self._queued and len(self._group) < GROUP_MAX:
+                    if not (call := self._queued.popleft()).future.done():
+                        self._group.append(call)
+                if self._group:
+                    return self._group
+                self._changed.wait()
+        return []
+
+    def watch(self, pairs: Sequence[tuple[Call, Record]]) -> None:
+        """Lets calls wait for their open records."""
+        with self._changed:
+            now = time.monotonic()
+            for call, record in pairs:
+                call.nonce, call.since = record.nonce, now
+                others = self._waiting.get(call.id)
+                if others:
+                    call.co_signers = call.co_signers or others[-1].co_signers
+                self._waiting[call.id] = [*(c for c in others if not c.future.done()), call] if others else [call]
+        if pairs:
+            self.wake_delivery.set()
+
+    def waiting_ids(self, low: int = 0, high: int = 2**64) -> list[str]:
+        """Returns the awaited IDs in a range of nonces."""
+        with self._changed:
+            return [id for id, calls in self._waiting.items() if low <= (calls[-1].nonce or 0) <= high]
+
+    def co_signers(self, id: str) -> Signers:
+        with self._changed:
+            return self._waiting[id][-1].co_signers if id in self._waiting else ()
+
+    def take(self, ids: Iterable[str], before: float) -> list[Call]:
+        """Removes waiting calls, which the caller must end."""
+        taken = []
+        with self._changed:
+            for id in ids:
+                for call in self._waiting.pop(id, ()):
+                    if call.since <= before:
+                        taken.append(call)
+                    else:
+                        self._waiting.setdefault(id, []).append(call)
+        return taken
+
+    def unanswered(self) -> list[Call]:
+        with self._changed:
+            calls = [*self._queued, *self._group, *(call for calls in self._waiting.values() for call in calls)]
+        return [call for call in calls if not call.future.done()]
+
+    def close(self) -> None:
+        with self._changed:
+            self.closed.set()
+            self._changed.notify()
+        self.wake_delivery.set()
+        for call in self.unanswered():
+            call.end_unknown("Closed", "the wallet was closed")

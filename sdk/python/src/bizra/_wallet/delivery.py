@@ -1,0 +1,117 @@
+"""The loop that delivers the sender's open records until the wallet closes, and answers calls from the store."""
+
+import time
+from collections.abc import Sequence
+
+from .._retry import Backoff
+from ..errors import StoreError
+from ..status import Blocker
+from .context import Context, describe, is_transient, log
+from .record import Record
+from .replay import replay
+from .round import Report, Round
+from .store import GROUP_MAX, Conflict
+
+_IDLE_SECONDS = 1
+_PAUSE_MIN_SECONDS = 0.05
+_PAUSE_MAX_SECONDS = 2
+
+
+class Delivery:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._needs_replay = True
+        self._window: list[Record] = []
+        self._logged: object = None
+
+    def run(self) -> None:
+        context, calls, backoff = self._context, self._context.calls, Backoff(pause_max=_PAUSE_MAX_SECONDS)
+        while True:
+            calls.wake_delivery.clear()
+            if context.is_abandoned and not calls.unanswered():
+                context.close()
+            if calls.closed.is_set():
+                return
+            started = time.monotonic()
+            try:
+                has_progress = self._deliver(started)
+            except Conflict:
+                has_progress = False
+            except Exception as error:  # noqa: BLE001 (a token function can raise anything)
+                self._fail(error, started)
+                calls.closed.wait(backoff.next_pause())
+                continue
+            if not has_progress and (self._window or self._needs_replay):
+                # A new call shortens the pause, but a stream of calls must not remove it.
+                calls.closed.wait(_PAUSE_MIN_SECONDS)
+                calls.wake_delivery.wait(max(0, backoff.next_pause() - _PAUSE_MIN_SECONDS))
+            else:
+                backoff = Backoff(pause_max=_PAUSE_MAX_SECONDS)
+                calls.wake_delivery.wait(0 if has_progress else _IDLE_SECONDS)
+
+    def _deliver(self, started: float) -> bool:
+        """Returns whether a record has changed."""
+        context, store = self._context, self._context.store
+        if context.storage.history and context.storage.history.records:
+            context.prepare()
+        self._window = store.open(context.sender, GROUP_MAX)
+        self._answer(started)
+        reports = []
+        if self._needs_replay and store.from_nonce(context.sender, 0, 1):
+            context.prepare()
+            reports.append(self._commit(replay(context)))
+        if self._window:
+            context.prepare()
+            reports.append(self._commit(Round(context).run(self._window)))
+        self._needs_replay = any(report.needs_replay for report in reports)
+        self._publish(reports, started)
+        return any(report.changes for report in reports)
+
+    def _commit(self, report: Report) -> Report:
+        if report.changes:
+            self._context.store.update(report.changes)
+            log.debug("updated %d payments from nonce %s", len(report.changes), report.changes[0].nonce)
+        return report
+
+    def _answer(self, started: float) -> None:
+        """Reads the awaited records that have left the window, whichever wallet finished them."""
+        context, calls, window = self._context, self._context.calls, self._window
+        still_open = {record.id for record in window if record.account == context.account}
+        awaited = calls.waiting_ids(high=window[-1].signed_nonce) if len(window) == GROUP_MAX else calls.waiting_ids()
+        ids = [id for id in awaited if id not in still_open]
+        for start in range(0, len(ids), GROUP_MAX):
+            group = ids[start : start + GROUP_MAX]
+            stored = {record.id: record for record in context.store.get(context.account, group)}
+            for call in calls.take([id for id in group if id not in stored or not stored[id].is_open], started):
+                if call.id in stored:
+                    call.answer(stored[call.id])
+                else:
+                    call.end(StoreError(f"the store has lost payment {call.id!r}; check the chain before repeating it"))
+
+    def _publish(self, reports: Sequence[Report], started: float) -> None:
+        calls, report = self._context.calls, next((report for report in reports if report.blocker), Report())
+        blocker = self._context.blocker = report.blocker
+        if blocker is None:
+            self._logged = None
+            return
+        if not report.changes:
+            self._warn((blocker.nonce, blocker.reason), blocker)
+        if report.is_blocked:
+            remedy = "open the wallet with the current keys" if blocker.reason == "Unauthorized" else "remove the cause"
+            for call in calls.take(calls.waiting_ids(low=blocker.nonce), started):
+                call.end_unknown(blocker.reason, f"delivery continues when you {remedy}", blocker)
+
+    def _fail(self, error: Exception, started: float) -> None:
+        calls, (reason, detail) = self._context.calls, describe(error)
+        if self._window:
+            self._context.blocker = Blocker(self._window[0].signed_nonce, self._window[0].id, reason, detail)
+        self._warn(reason, error)
+        if not is_transient(error):
+            for call in calls.take(calls.waiting_ids(), started):
+                call.end_unknown(reason, detail)
+
+    def _warn(self, key: object, cause: object) -> None:
+        """Logs a lasting cause only once."""
+        if key != self._logged and not self._context.calls.closed.is_set():
+            log.warning("cannot deliver the payments of %s: %s", self._context.keyring.sender, cause)
+        self._logged = key

@@ -1,0 +1,165 @@
+"""A store in a SQL database. The statements in `sql` are a copy of sdk/sql, which all SDKs share."""
+
+import json
+import re
+import threading
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from importlib.resources import files
+from typing import Any
+
+from ..errors import StoreError
+from .record import Outcome, Record, Version
+from .store import Position, StoreUnavailable
+
+Rows = Sequence[Sequence[Any]]
+
+_FORMAT = "1"
+_ID_MAX_BYTES = 1024
+_to_json = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
+
+
+def check_id(id: str) -> None:
+    if not 1 <= len(id.encode()) <= _ID_MAX_BYTES or "\0" in id:
+        raise ValueError(f"an ID in a store must have 1 to {_ID_MAX_BYTES} bytes of UTF-8, without NUL")
+
+
+class SqlStore(ABC):
+    """Uses one connection, which it replaces after an error. A subclass adapts a driver."""
+
+    def __init__(self, dialect: str) -> None:
+        script = (files("bizra._wallet") / "sql" / f"{dialect}.sql").read_text(encoding="utf-8")
+        parts = re.split(r"^-- name: (\w+)\n", script, flags=re.MULTILINE)
+        self._statements: dict[str, str] = dict(zip(parts[1::2], parts[2::2], strict=True))
+        self._lock = threading.Lock()
+        self._is_connected = self._is_closed = self._had_tables = False
+
+    def check(self) -> None:
+        """Connects, creates the tables if needed, and checks their format."""
+        for format, _ in self._query("binding"):
+            if format != _FORMAT:
+                raise StoreError(f"the store has format {format}, and this SDK reads format {_FORMAT}; upgrade the SDK")
+
+    def bind(self, chain: str) -> None:
+        """Assigns a new store to a chain, and refuses the store of another chain."""
+        if not self._query("binding"):
+            self._query("bind", chain)
+        [(_, bound)] = self._query("binding")
+        if bound != chain:
+            raise StoreError(f"the store belongs to chain {bound}, but the node is on {chain}; use one store per chain")
+
+    def get(self, account: str, ids: Sequence[str]) -> list[Record]:
+        return self._select("get", account, _to_json(ids))
+
+    def open(self, sender: str, limit: int) -> list[Record]:
+        return self._select("open", sender, str(limit))
+
+    def from_nonce(self, sender: str, nonce: int, limit: int) -> list[Record]:
+        return self._select("from_nonce", sender, str(nonce), str(limit))
+
+    def position(self, sender: str, nonce: int) -> Position:
+        [(next_nonce, cost, has_open)] = self._query("position", sender, str(nonce))
+        return Position(int(next_nonce), int(cost), has_open == "1")
+
+    def insert(self, records: Sequence[Record]) -> None:
+        self._query("insert", _to_json(list(map(_encode, records))))
+
+    def update(self, records: Sequence[Record]) -> None:
+        self._query("update", _to_json(list(map(_encode, records))))
+
+    def close(self) -> None:
+        self._is_closed = True
+        with self._lock:
+            self._reset()
+
+    @abstractmethod
+    def _connect(self) -> None: ...
+
+    @abstractmethod
+    def _disconnect(self) -> None: ...
+
+    @abstractmethod
+    def _execute(self, name: str, *parameters: str) -> Rows:
+        """Runs a statement within a bounded time, or raises `Conflict` or `StoreUnavailable`."""
+
+    def _select(self, name: str, *parameters: str) -> list[Record]:
+        return list(map(_decode, self._query(name, *parameters)))
+
+    def _query(self, name: str, *parameters: str) -> Rows:
+        with self._lock:
+            if self._is_closed:
+                raise StoreUnavailable("the wallet was closed")
+            try:
+                if not self._is_connected:
+                    self._connect()
+                    self._is_connected = True
+                    self._inspect()
+                return self._execute(name, *parameters)
+            except StoreError:
+                self._reset()
+                raise
+
+    def _inspect(self) -> None:
+        [(has_tables, is_durable)] = self._execute("inspect")
+        if is_durable != "1":
+            raise StoreError("the database can lose commits in a crash; set synchronous_commit to on")
+        if has_tables == "0":
+            if self._had_tables:
+                raise StoreError("the store's tables have disappeared, so IDs could be paid again; restore them")
+            self._execute("create")
+        self._had_tables = True
+
+    def _reset(self) -> None:
+        if self._is_connected:
+            self._is_connected = False
+            self._disconnect()
+
+
+def _encode(record: Record) -> dict[str, str | None]:
+    body: dict[str, Any] = {}
+    if record.versions:
+        body["versions"] = [
+            {"transaction": encoded.hex()} if cancels is None else {"transaction": encoded.hex(), "cancels": cancels}
+            for encoded, cancels in record.versions
+        ]
+    if record.fixed_fee:
+        body["fixedFee"] = True
+    if outcome := record.outcome:
+        body["outcome"] = {} if outcome.reason is None else {"reason": outcome.reason, "detail": outcome.detail}
+        if outcome.version is not None:
+            body["outcome"].update(version=outcome.version, height=str(outcome.height), index=outcome.index)
+        if outcome.failed_action is not None:
+            body["outcome"]["failedAction"] = outcome.failed_action
+    return {
+        "id": record.id,
+        "account": record.account,
+        "sender": record.sender,
+        "nonce": None if record.nonce is None else str(record.nonce),
+        "revision": str(record.revision),
+        "open": "1" if record.is_open else "0",
+        "cost": str(record.cost),
+        "body": _to_json(body),
+    }
+
+
+def _decode(row: Sequence[Any]) -> Record:
+    id, account, sender, nonce, revision, is_open, cost, text = row
+    try:
+        body = json.loads(text)
+        versions = [Version(bytes.fromhex(v["transaction"]), v.get("cancels")) for v in body.get("versions", ())]
+        outcome = _decode_outcome(body["outcome"], len(versions)) if "outcome" in body else None
+        if outcome is None and (nonce is None or not versions):
+            raise ValueError("it has neither an outcome nor a transaction")
+        state = (None if nonce is None else int(nonce), int(revision), is_open == "1", int(cost))
+        return Record(id, account, sender, *state, tuple(versions), body.get("fixedFee") is True, outcome)
+    except (ValueError, LookupError, TypeError, AttributeError) as error:
+        raise StoreError(f"the record of payment {id!r} is damaged ({error!r}); restore it from a backup") from error
+
+
+def _decode_outcome(fields: Any, versions: int) -> Outcome:
+    if "version" not in fields:
+        return Outcome(str(fields["reason"]), fields.get("detail", ""))
+    if fields["version"] not in range(versions):
+        raise ValueError("its outcome refers to a missing version")
+    receipt = (fields["version"], int(fields["height"]), int(fields["index"]), fields.get("failedAction"))
+    return Outcome(fields.get("reason"), fields.get("detail", ""), *receipt)
