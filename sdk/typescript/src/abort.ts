@@ -18,18 +18,35 @@ export function onAbort(signal: AbortSignal | undefined, callback: () => void): 
 
 /** Waits for a promise, or throws the signal's reason. The promise's work continues. */
 export function abortable<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  if (!signal) return promise;
   return new Promise((resolve, reject) => {
-    const unsubscribe = onAbort(signal, () => reject(signal?.reason as Error));
+    const unsubscribe = onAbort(signal, () => reject(signal.reason as Error));
     promise.finally(unsubscribe).then(resolve, reject);
   });
 }
 
+type Timer = ReturnType<typeof setTimeout>;
+
 export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
+  return waitFor((end) => setTimeout(end, ms), signal);
+}
+
+/** Like `sleep`, but it does not keep Node.js running, and `ms` may be infinite. */
+export function sleepInBackground(ms: number, signal: AbortSignal): Promise<void> {
+  return waitFor((end) => {
+    if (ms === Infinity) return undefined;
+    const timer = setTimeout(end, ms);
+    (timer as { unref?(): void }).unref?.();
+    return timer;
+  }, signal);
+}
+
+function waitFor(start: (end: () => void) => Timer | undefined, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => {
+    const timer = start(() => {
       unsubscribe();
       resolve();
-    }, ms);
+    });
     const unsubscribe = onAbort(signal, () => {
       clearTimeout(timer);
       reject(signal?.reason as Error);

@@ -2,6 +2,7 @@
 
 import { checkAsset } from './actions.js';
 import { Address } from './address.js';
+import { Batches, type BatchOptions, type BatchResult } from './batch.js';
 import { checkU64, toHex } from './bytes.js';
 import { ApiError, FormatError } from './errors.js';
 import { followEvents, type EventOptions, type LedgerEvent } from './events.js';
@@ -18,12 +19,17 @@ import {
   readReceipt,
 } from './responses.js';
 import type { Account, AccountKeys, Asset, Chain, Holding, Receipt } from './responses.js';
-import { Backoff, hasReason, isTransient, readBudget, retry } from './retry.js';
+import { Backoff, hasReason, retry, retryRead } from './retry.js';
 import { prepareAtomic, type AtomicFields, type Transaction, type UnsignedTransaction } from './transaction.js';
 
 const RECEIPT_WAIT_MS = 5_000;
 
-export interface StateOptions extends RequestOptions {
+export interface ReadOptions extends RequestOptions {
+  /** With `false`, a transient failure is thrown at once. */
+  retry?: boolean;
+}
+
+export interface StateOptions extends ReadOptions {
   /** Read the state after this block. The default is the latest block. */
   height?: bigint;
 }
@@ -35,13 +41,20 @@ export type AtomicRequest = Pick<AtomicFields, 'sender' | 'signers' | 'actions' 
 /** Reads retry transient failures for about ten seconds. */
 export class Client {
   readonly #http: Http;
+  readonly #batches: Batches;
 
   /** `url` is the REST port of a node or a gateway, such as `http://127.0.0.1:27102`. */
   constructor(url: string, options: ClientOptions = {}) {
     this.#http = new Http(url, options);
+    this.#batches = new Batches(this.#http);
   }
 
-  async chain(options: RequestOptions = {}): Promise<Chain> {
+  /** The batch size and the time between requests that suit the server, according to its last responses. */
+  get pace(): { batchSize: number; intervalMs: number } {
+    return { batchSize: this.#batches.size, intervalMs: this.#http.intervalMs };
+  }
+
+  async chain(options: ReadOptions = {}): Promise<Chain> {
     return readChain(await this.#read('/v1/chain', options));
   }
 
@@ -53,6 +66,12 @@ export class Client {
   async keys(address: Address | string, options: StateOptions = {}): Promise<AccountKeys> {
     const body = await this.#readState(`/v1/accounts/${Address.parse(address).hex}/keys`, options);
     return { address: new Address(body.bytes('address')), ...readKeyList(body), height: body.u64('height') };
+  }
+
+  /** True if the account has registered a validator, or has stake. */
+  async ownsValidator(address: Address | string, options: StateOptions = {}): Promise<boolean> {
+    const body = await this.#readState(`/v1/validators/${Address.parse(address).hex}`, options);
+    return body.boolean('registered') || body.decimal('reservedStake') > 0n || body.array('unbonding').length > 0;
   }
 
   /** If no issued asset has this number, the error's reason is `NotFound`. */
@@ -105,6 +124,14 @@ export class Client {
     return (await this.#http.json('/v1/transactions', { body, signal })).hash('id');
   }
 
+  /**
+   * Submits up to 1,024 transactions and 1 MiB of hex once, and returns their results in order. A server without the
+   * batch route gets two requests for each transaction. After an error, any of them may have been admitted.
+   */
+  submitBatch(transactions: readonly (Transaction | Uint8Array)[], options: BatchOptions = {}): Promise<BatchResult[]> {
+    return this.#batches.submit(transactions.map((one) => ('bytes' in one ? one.bytes : one)), options);
+  }
+
   /** Returns the receipt, or `undefined` if the node has none after `waitMs`, which is at most 30,000. */
   async receipt(id: string, options: RequestOptions & { waitMs?: number } = {}): Promise<Receipt | undefined> {
     if (!/^[0-9a-f]{64}$/i.test(id)) throw new FormatError('a transaction ID has 64 hex digits');
@@ -153,21 +180,38 @@ export class Client {
   }
 
   /** Returns the links of all completed epochs, starting with the epoch `from`, for `verifyReceipt`. */
-  async epochLinks({ from = 0n, signal }: RequestOptions & { from?: bigint } = {}): Promise<string[]> {
-    const links: string[] = [];
-    for (;;) {
-      const page = (await this.#read(`/v1/epochs?from=${from + BigInt(links.length)}`, { signal })).array('epochs');
-      if (page.length === 0) return links;
-      links.push(...page.map((epoch) => new Fields(epoch).string('link')));
+  epochLinks({ from = 0n, signal }: RequestOptions & { from?: bigint } = {}): Promise<string[]> {
+    return this.#readLinks(from, '', { signal });
+  }
+
+  /** Like `epochLinks`, but returns only the links at which the validators change. An older node returns all. */
+  async validatorChanges({ from = 0n, signal }: RequestOptions & { from?: bigint } = {}): Promise<string[]> {
+    try {
+      return await this.#readLinks(from, '&changesOnly=true', { signal });
+    } catch (error) {
+      if (!hasReason(error, 'BadRequest')) throw error;
+      return this.epochLinks({ from, signal });
     }
   }
 
-  #readState(path: string, { height, signal }: StateOptions): Promise<Fields> {
-    return this.#read(height === undefined ? path : `${path}?height=${checkU64(height, 'height')}`, { signal });
+  async #readLinks(from: bigint, selection: string, options: RequestOptions): Promise<string[]> {
+    const links: string[] = [];
+    for (;;) {
+      const body = await this.#read(`/v1/epochs?from=${from}${selection}`, options);
+      const page = body.array('epochs').map((epoch) => new Fields(epoch).string('link'));
+      const next = body.has('next') ? body.u64('next') : from + BigInt(page.length);
+      if (next <= from) return links;
+      links.push(...page);
+      from = next;
+    }
   }
 
-  #read(path: string, options: RequestOptions & { waitMs?: number }): Promise<Fields> {
-    const hasTime = readBudget();
-    return retry(() => this.#http.json(path, options), (error) => isTransient(error) && hasTime(), options.signal);
+  #readState(path: string, { height, ...options }: StateOptions): Promise<Fields> {
+    return this.#read(height === undefined ? path : `${path}?height=${checkU64(height, 'height')}`, options);
+  }
+
+  #read(path: string, options: ReadOptions & { waitMs?: number }): Promise<Fields> {
+    const attempt = () => this.#http.json(path, options);
+    return options.retry === false ? attempt() : retryRead(attempt, options.signal);
   }
 }

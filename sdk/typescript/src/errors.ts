@@ -46,11 +46,23 @@ export class ApiError extends BizraError {
     readonly status: number,
     /** The problem's title, such as `Busy`. For a response without one, `Http` and the status, such as `Http502`. */
     readonly reason: string,
-    detail: string,
+    readonly detail: string,
     /** The delay that the `Retry-After` header requests, or 0. */
     readonly retryAfterMs = 0,
   ) {
     super(`${reason}: ${detail}`);
+  }
+}
+
+/** The block of an event cursor is not part of the chain, for example after a restore. */
+export class HistoryChanged extends ApiError {
+  override name = 'HistoryChanged';
+  constructor(
+    /** Undo the events above this height, and subscribe from the next one. */
+    readonly commonHeight: bigint,
+    detail: string,
+  ) {
+    super(409, 'HistoryChanged', detail);
   }
 }
 
@@ -71,9 +83,28 @@ export class ReceiptError extends BizraError {
   }
 }
 
-/** A journal is damaged, or belongs to another sender or chain. */
+/** A journal is damaged, is used by another wallet, or belongs to another sender or chain. */
 export class JournalError extends BizraError {
   override name = 'JournalError';
+}
+
+/** A store failed, is damaged, or belongs to another chain. */
+export class StoreError extends BizraError {
+  override name = 'StoreError';
+}
+
+/** The lowest nonce that a wallet cannot deliver. All later payments of its sender wait for it. */
+export interface Blocker {
+  nonce: bigint;
+  /** The payment with this nonce. Undefined if the store has none. */
+  id: string | undefined;
+  /** The last rejection, or the name of the last error. */
+  reason: string;
+  detail: string;
+}
+
+export function describeBlocker({ nonce, id, reason, detail }: Blocker): string {
+  return `waits for nonce ${nonce}${id === undefined ? '' : ` of payment "${id}"`} after ${reason}: ${detail}`;
 }
 
 /** The payment was not applied and never will be. */
@@ -87,12 +118,13 @@ export class NotApplied extends BizraError {
 /** The payment may have been applied, or may be applied later. Call `pay` again with this `id`. */
 export class OutcomeUnknown extends BizraError {
   override name = 'OutcomeUnknown';
-  constructor(readonly id: string, cause: unknown) {
-    super(`the outcome of payment "${id}" is unknown (${messageOf(cause)}); call pay again with this id`, { cause });
+  constructor(readonly id: string, cause: unknown, readonly blockedBy?: Blocker) {
+    const why = messageOf(cause) + (blockedBy ? `; it ${describeBlocker(blockedBy)}` : '');
+    super(`the outcome of payment "${id}" is unknown (${why}); call pay again with this id`, { cause });
   }
 }
 
-/** The `id` belongs to a payment with another recipient, asset, amount or memo. That payment is not affected. */
+/** The `id` belongs to a payment with other actions or another memo. That payment is not affected. */
 export class PaymentConflict extends BizraError {
   override name = 'PaymentConflict';
   constructor(readonly id: string) {

@@ -1,7 +1,7 @@
 // Single HTTP requests: tokens, deadlines and error responses.
 
 import { abortable, onAbort } from './abort.js';
-import { ApiError, ConnectionError, FormatError, messageOf } from './errors.js';
+import { ApiError, ConnectionError, FormatError, HistoryChanged, messageOf } from './errors.js';
 import { Fields } from './json.js';
 
 const RETRY_AFTER_MAX_MS = 3_600_000;
@@ -52,6 +52,8 @@ export class Exchange {
 export class Http {
   readonly url: string;
   readonly timeoutMs: number;
+  /** The time between requests that the rate limit in the last response calls for. */
+  intervalMs = 0;
   readonly #token: ClientOptions['token'];
 
   constructor(url: string, options: ClientOptions) {
@@ -83,6 +85,7 @@ export class Http {
     if (token && !/^[ -~]+$/.test(token)) throw new ApiError(401, 'InvalidToken', 'a token must be printable ASCII');
     if (token) headers.set('authorization', `Bearer ${token}`);
     const response = await fetch(exchange.url, { ...init, headers, signal: exchange.signal });
+    this.intervalMs = intervalMs(response.headers);
     if (response.ok) return response;
     throw problem(response.status, await response.text(), retryAfterMs(response.headers.get('retry-after') ?? ''));
   }
@@ -91,11 +94,19 @@ export class Http {
 function problem(status: number, text: string, retryAfter: number): ApiError {
   try {
     const body = Fields.parse(text);
+    if (body.has('commonHeight')) return new HistoryChanged(body.u64('commonHeight'), body.string('detail'));
     return new ApiError(status, body.string('title'), body.string('detail'), retryAfter);
   } catch {
     // Gateways and proxies respond in formats of their own.
     return new ApiError(status, `Http${status}`, text.trim().slice(0, 200), retryAfter);
   }
+}
+
+/** Once half of a rate limit is used, spreads the rest over its window, with room for four clients. */
+function intervalMs(headers: Headers): number {
+  const read = (name: string) => Number(/^\d+/.exec(headers.get(`x-ratelimit-${name}`) ?? '')?.[0]);
+  const ms = (4_000 * read('reset')) / (read('remaining') + 4);
+  return read('remaining') < read('limit') / 2 && ms > 0 ? Math.min(ms, RETRY_AFTER_MAX_MS) : 0;
 }
 
 function retryAfterMs(header: string): number {

@@ -12,16 +12,18 @@ export {
   ConnectionError,
   DecodeError,
   FormatError,
+  HistoryChanged,
   JournalError,
   NotApplied,
   OutcomeUnknown,
   PaymentConflict,
   ReceiptError,
   SignerError,
+  StoreError,
 } from './errors.js';
 export { FAILURES } from './receipt/failures.js';
-export { parseValidatorList, validatorsFromGenesis } from './receipt/validators.js';
-export { verifyReceipt } from './receipt/verify.js';
+export { formatValidatorList, parseValidatorList, validatorsFromGenesis } from './receipt/validators.js';
+export { advanceValidators, verifyReceipt } from './receipt/verify.js';
 export { secretKeySigner } from './signer.js';
 export {
   decodeMessage,
@@ -36,15 +38,20 @@ export {
 export { Wallet } from './wallet/wallet.js';
 
 export type { Action, AssetDefinition, KeyList, Powers, Roles } from './actions.js';
-export type { AtomicRequest, StateOptions } from './client.js';
-export type { DecodeReason, ReceiptReason } from './errors.js';
+export type { BatchOptions, BatchResult } from './batch.js';
+export type { AtomicRequest, ReadOptions, StateOptions } from './client.js';
+export type { Blocker, DecodeReason, ReceiptReason } from './errors.js';
 export type { EventOptions, LedgerEvent } from './events.js';
 export type { ClientOptions, RequestOptions } from './http.js';
 export type { Validator, ValidatorList } from './receipt/validators.js';
 export type { VerifiedReceipt } from './receipt/verify.js';
 export type { Account, AccountKeys, Asset, Chain, Holding, Receipt } from './responses.js';
 export type { Signer } from './signer.js';
+export type { Journal, JournalEntry } from './store/journal.js';
+export type { Store } from './store/store.js';
 export type { AtomicFields, Memo, Transaction, Transfer, TransferFields, UnsignedTransaction } from './transaction.js';
-export type { Journal, JournalEntry } from './wallet/journal.js';
-export type { PaymentRequest } from './wallet/request.js';
+export type { Logger } from './wallet/context.js';
+export type { Sponsor } from './wallet/keyring.js';
+export type { ExecuteRequest, PaymentRequest } from './wallet/request.js';
+export type { PaymentStatus } from './wallet/status.js';
 export type { WalletOptions } from './wallet/wallet.js';

@@ -4,6 +4,7 @@ import { fromHex } from './bytes.js';
 import { FormatError, messageOf } from './errors.js';
 
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+const LONG_NUMBER = /(?:^|[\s:,[])\d{16}/;
 const MARKER = '\0bigint';
 
 /** Like `JSON.parse`, but an integer above 2^53 - 1 becomes a bigint. Node.js 20 gives revivers no source text. */
@@ -15,6 +16,7 @@ export function parseJson(text: string): unknown {
   try {
     // The first pass also keeps the regular expression away from unterminated strings, on which it is quadratic.
     const rounded: unknown = JSON.parse(text);
+    if (!LONG_NUMBER.test(text)) return rounded;
     const marked = text.replace(STRING_OR_NUMBER, mark);
     return marked === text ? rounded : JSON.parse(marked, revive);
   } catch (error) {

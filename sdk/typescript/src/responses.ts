@@ -5,7 +5,7 @@ import { Address } from './address.js';
 import { FormatError } from './errors.js';
 import { hexValue, type Fields } from './json.js';
 
-const EXPIRY_BLOCKS = 10_000;
+export const EXPIRY_BLOCKS = 10_000;
 
 export interface Chain {
   chainId: string;
@@ -131,7 +131,7 @@ export function readHolding(body: Fields): Holding {
 export function readReceipt(body: Fields, id: string): Receipt {
   const status = body.string('status');
   if (status !== 'Applied' && status !== 'Failed') throw new FormatError(`unknown receipt status "${status}"`);
-  if (body.hash('id') !== id) throw new FormatError('the node returned the receipt of another transaction');
+  if (body.string('id') !== id) throw new FormatError('the node returned the receipt of another transaction');
   return {
     id,
     status,

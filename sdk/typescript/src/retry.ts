@@ -1,7 +1,7 @@
 // Decides which failures to retry, and how long to pause.
 
 import { sleep } from './abort.js';
-import { ApiError, ConnectionError } from './errors.js';
+import { ApiError, BizraError, ConnectionError, StoreError } from './errors.js';
 
 const READ_RETRY_MS = 10_000;
 const PAUSE_MIN_MS = 50;
@@ -12,6 +12,11 @@ export function isTransient(error: unknown): boolean {
   return error instanceof ConnectionError;
 }
 
+/** True for a transient failure of a node, and for any failure of a database or a custom journal. */
+export function mayRecover(error: unknown): boolean {
+  return isTransient(error) || error instanceof StoreError || !(error instanceof BizraError);
+}
+
 export function hasReason(error: unknown, ...reasons: string[]): boolean {
   return error instanceof ApiError && reasons.includes(error.reason);
 }
@@ -20,10 +25,15 @@ export function hasReason(error: unknown, ...reasons: string[]): boolean {
 export class Backoff {
   #pauseMs = PAUSE_MIN_MS;
 
+  /** Returns the length of the next pause, in milliseconds. */
+  next(): number {
+    const pauseMs = this.#pauseMs;
+    this.#pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS);
+    return pauseMs;
+  }
+
   pause(error: unknown, signal: AbortSignal | undefined): Promise<void> {
-    const pauseMs = Math.max(this.#pauseMs, error instanceof ApiError ? error.retryAfterMs : 0);
-    this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MAX_MS);
-    return sleep(pauseMs, signal);
+    return sleep(Math.max(this.next(), error instanceof ApiError ? error.retryAfterMs : 0), signal);
   }
 }
 
@@ -42,6 +52,12 @@ export async function retry<T>(
       await backoff.pause(error, signal);
     }
   }
+}
+
+/** Repeats a request after transient failures, for about ten seconds. */
+export function retryRead<T>(attempt: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+  const hasTime = readBudget();
+  return retry(attempt, (error) => isTransient(error) && hasTime(), signal);
 }
 
 /** Returns a function that is true until ten seconds after its first call, which is a read's first failure. */

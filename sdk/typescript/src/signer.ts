@@ -1,6 +1,6 @@
 // Signers, which keep the secret key out of the rest of the package.
 
-import { getPublicKey, sign, verifySignature } from './ed25519.js';
+import { getPublicKey, signingFunction, verifySignature } from './ed25519.js';
 import { FormatError, SignerError } from './errors.js';
 
 /** A key in memory, an HSM, a KMS or anywhere else. */
@@ -20,9 +20,10 @@ export function secretKeySigner(secretKey: Uint8Array): Signer {
     throw new FormatError('a secret key is a Uint8Array of 32 bytes');
   }
   const key = Uint8Array.from(secretKey);
+  const sign = signingFunction(key);
   const signer = Object.freeze({
     publicKey: getPublicKey(key),
-    sign: (message: Uint8Array) => Promise.resolve(sign(message, key)),
+    sign: (message: Uint8Array) => Promise.resolve(sign(message)),
   });
   builtIn.add(signer);
   return signer;
@@ -30,8 +31,8 @@ export function secretKeySigner(secretKey: Uint8Array): Signer {
 
 /** Signs a message, and verifies what an external signer returns. */
 export async function signChecked(signer: Signer, message: Uint8Array): Promise<Uint8Array> {
+  if (builtIn.has(signer)) return signer.sign(message as Uint8Array<ArrayBuffer>);
   const signature = await signer.sign(Uint8Array.from(message));
-  if (builtIn.has(signer)) return signature;
   if (signature instanceof Uint8Array && verifySignature(signer.publicKey, message, signature)) return signature;
   throw new SignerError('the signer must return a Uint8Array with a plain Ed25519 signature by its public key');
 }

@@ -8,6 +8,7 @@ import { Address, distinct } from './address.js';
 import { checkU64, concat, equal, fromHex, Reader, toHex, uint, utf8 } from './bytes.js';
 import { verifySignature } from './ed25519.js';
 import { DecodeError, FormatError, SignerError } from './errors.js';
+import { nativeCrypto } from './native.js';
 import { signChecked, type Signer } from './signer.js';
 
 const FORMAT_1_PREFIX = utf8('bizra/v1/transaction\0');
@@ -115,17 +116,22 @@ export function transferMessage(sender: Address | string, fields: TransferFields
 export async function signTransfer(signer: Signer, fields: TransferFields): Promise<Transfer> {
   const message = transferMessage(new Address(signer.publicKey), fields);
   const signature = await signChecked(signer, message);
-  return decodeTransaction(concat(message.subarray(FORMAT_1_PREFIX.length), signature)) as Transfer;
+  return decodeTransaction(withSignatures(message, [signature])) as Transfer;
 }
 
 /** Encodes an atomic transaction in format 2 without contacting a node. */
 export function prepareAtomic(fields: AtomicFields): UnsignedTransaction {
+  return decodeMessage(atomicMessage(fields));
+}
+
+/** Encodes a message in format 2. Only decoding it checks all rules. */
+export function atomicMessage(fields: AtomicFields): Uint8Array {
   const { sender, actions, genesisHash } = fields;
   if (!/^[0-9a-f]{64}$/i.test(genesisHash)) throw new FormatError('genesisHash must be 64 hex digits');
   const [signers, parties] = [distinct(fields.signers), partiesOf(sender, actions)];
   checkCounts(signers.length, parties.length, actions.length);
   const indexOf = (party: Address | string) => parties.findIndex((other) => other.equals(party));
-  const message = concat(
+  return concat(
     FORMAT_2_PREFIX,
     writeHeader([2, signers.length], sender, fields),
     fromHex(genesisHash),
@@ -136,7 +142,6 @@ export function prepareAtomic(fields: AtomicFields): UnsignedTransaction {
     writeMemo(fields.memo),
     writeKeys(signers),
   );
-  return decodeMessage(message);
 }
 
 /** Decodes the message of a transaction in format 2, so that a co-signer can inspect it. */
@@ -155,7 +160,7 @@ export async function signTransaction(
   signers: readonly Signer[],
   signatures: readonly Uint8Array[] = [],
 ): Promise<Transaction> {
-  const parts: Uint8Array[] = [message.subarray(FORMAT_2_PREFIX.length)];
+  const parts: Uint8Array[] = [];
   for (const key of keys) {
     const signer = signers.find(({ publicKey }) => equal(publicKey, key.bytes));
     const signature = signer
@@ -166,7 +171,19 @@ export async function signTransaction(
     }
     parts.push(signature);
   }
-  return decodeTransaction(concat(...parts));
+  return decodeTransaction(withSignatures(message, parts));
+}
+
+/** Turns a message into a transaction. The prefixes of both formats have the same length. */
+export function withSignatures(message: Uint8Array, signatures: readonly Uint8Array[]): Uint8Array {
+  return concat(message.subarray(FORMAT_1_PREFIX.length), ...signatures);
+}
+
+/** Returns the ID of a signed transaction. In format 2, it does not cover the signatures. */
+export function transactionId(bytes: Uint8Array): string {
+  const covered = bytes[0] === 2 ? bytes.subarray(0, bytes.length - (bytes[1] ?? 0) * SIGNATURE_BYTES) : bytes;
+  const input = concat(ID_PREFIX, covered);
+  return nativeCrypto?.hash?.('sha256', input) ?? toHex(sha256(input));
 }
 
 /** Decodes a signed transaction. It checks neither the signatures nor the body of a validator owner's operation. */
@@ -213,11 +230,10 @@ function decode(bytes: Uint8Array): Envelope & Body {
   const genesisHash = isFormat2 ? toHex(reader.take(32)) : undefined;
   const body = isFormat2 ? readActions(reader, sender, kindOrSigners) : readBody(reader, kindOrSigners);
   const signers = isFormat2 ? readKeys(reader, kindOrSigners) : [sender];
-  const id = toHex(sha256(concat(ID_PREFIX, isFormat2 ? reader.since(0) : bytes)));
   reader.take(signers.length * SIGNATURE_BYTES);
   reader.end();
   checkTerms(chainId, terms.expiryHeight);
-  return { id, sender, ...terms, genesisHash, signers, ...body };
+  return { id: transactionId(bytes), sender, ...terms, genesisHash, signers, ...body };
 }
 
 /** Reads the parties, the actions and the memo of format 2. */

@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import * as sdk from '@bizra/sdk';
 
 import { parseJson } from '../dist/json.js';
+import { decide, REJECTIONS, responseOf } from '../dist/wallet/decide.js';
 
 const { Address, fromHex, toHex } = sdk;
 const vectors = parseJson(readFileSync(new URL('../../vectors.json', import.meta.url), 'utf8'));
@@ -24,7 +25,7 @@ function verify({ receipt, links, genesis, validators }) {
 
 test('the file has no section that these tests ignore', () => {
   const sections = Object.keys(vectors).filter((key) => typeof vectors[key] === 'object');
-  const tested = ['addresses', 'atomic', 'failures', 'receipts', 'signatures', 'transactions', 'transfers'];
+  const tested = ['addresses', 'atomic', 'failures', 'receipts', 'retry', 'signatures', 'transactions', 'transfers'];
   assert.deepEqual(sections.sort(), tested);
 });
 
@@ -84,8 +85,29 @@ each('transactions.valid', (vector) => {
   assert.equal(transaction.sender.hex, vector.sender);
 });
 
+test('retry', () => {
+  for (const reason of [...REJECTIONS.keys(), ...Object.keys(vectors.retry.rejections)]) {
+    assert.equal(responseOf({ status: 'Rejected', reason }), vectors.retry.rejections[reason], reason);
+  }
+  const decisions = Object.entries(vectors.retry.decisions);
+  assert.ok(decisions.length > 0);
+  for (const [responses, row] of decisions) {
+    const steps = Array.from({ length: 16 }, (_, bits) => {
+      const [isFirst, isCancellation, hasFixedFee, canSign] = [1, 2, 4, 8].map((bit) => (bits & bit) !== 0);
+      const step = decide(responses.match(/\w+/g) ?? [], { isFirst, isCancellation, hasFixedFee, canSign });
+      return typeof step === 'number' ? `Finalized(${step})` : step;
+    });
+    assert.deepEqual(steps, row.includes(' ') ? row.split(' ') : Array(16).fill(row), responses);
+  }
+});
+
 each('transactions.invalid', ({ transaction, reason }) => {
   assert.throws(() => sdk.decodeTransaction(fromHex(transaction)), { name: 'DecodeError', reason });
+});
+
+each('receipts.lists', ({ validators, links, advanced }) => {
+  const list = sdk.advanceValidators(sdk.parseValidatorList(validators), links);
+  assert.deepEqual(parseJson(sdk.formatValidatorList(list)), advanced);
 });
 
 each('receipts.valid', (vector) => {

@@ -1,144 +1,118 @@
-// A wallet's queue of open payments, and the loop that delivers them while a caller waits.
+// The delivery loop: runs rounds until the wallet is closed, and answers the waiting calls from the store.
 
-import { onAbort } from '../abort.js';
-import type { Client } from '../client.js';
-import { NotApplied, OutcomeUnknown } from '../errors.js';
-import type { Receipt } from '../responses.js';
-import { Backoff, isTransient } from '../retry.js';
-import { attempt } from './attempt.js';
-import type { Keyring } from './keyring.js';
-import type { Payment } from './payment.js';
+import { onAbort, sleepInBackground } from '../abort.js';
+import { BizraError, describeBlocker, messageOf, type Blocker } from '../errors.js';
+import type { Account } from '../responses.js';
+import { Backoff, isTransient, mayRecover, readBudget } from '../retry.js';
+import { lookUp, type SignedRecord } from '../store/store.js';
+import type { Call } from './calls.js';
+import type { Context } from './context.js';
+import { replay, type Replay } from './replay.js';
+import { failureOf, Round } from './round.js';
 
-/** The number of payments in flight. */
-const WINDOW = 64;
+const IDLE_POLL_MS = 1_000;
+/** A request keeps Node.js running. Stalled wallets without calls make theirs in step, so it can exit in between. */
+const UNATTENDED_PERIOD_MS = 4_000;
+const PARKED = 'Pruned: the node cannot tell which transaction has used its nonce; use a node with longer retention';
 
-/** Each function signs a version, stores it in the journal and adds it to the payment. */
-export interface Resigner {
-  sameNonce(payment: Payment, cancels: string | undefined, signal: AbortSignal): Promise<void>;
-  /** Undefined unless the wallet trusts its node. */
-  newNonce: ((payment: Payment, signal: AbortSignal) => Promise<void>) | undefined;
-}
-
-interface Waiter {
-  payment: Payment;
-  settle(result: Receipt | Error): void;
-}
+type Activity = 'progress' | 'stalled' | 'idle';
 
 export class Delivery {
-  /** The open payments, in nonce order. */
-  readonly #queue: Payment[] = [];
-  readonly #inFlight = new Set<Payment>();
-  readonly #waiters = new Set<Waiter>();
-  /** Aborts the requests and pauses when the last caller stops waiting, so that the process can exit. */
-  #running = new AbortController();
+  readonly stopped: Promise<void>;
+  #wakeUp = new AbortController();
+  #needsReplay = true;
+  #hasTime = readBudget();
 
-  constructor(
-    private readonly client: Client,
-    private readonly keyring: Keyring,
-    private readonly resigner: Resigner,
-  ) {}
-
-  get isIdle(): boolean {
-    return this.#queue.length === 0;
+  /** `accountAtStart` saves the first replay a request. */
+  constructor(private readonly context: Context, private accountAtStart: Account | undefined) {
+    onAbort(context.closed, () => this.wake());
+    this.stopped = this.#run();
   }
 
-  enqueue(payment: Payment): void {
-    const place = this.#queue.findLastIndex(({ nonce }) => nonce <= payment.nonce);
-    this.#queue.splice(place + 1, 0, payment);
+  wake(): void {
+    if (!this.#wakeUp.signal.aborted) this.#wakeUp.abort(null);
   }
 
-  has(payment: Payment): boolean {
-    return this.#queue.includes(payment);
-  }
-
-  /** Returns the outcome of a payment that is queued or finished. */
-  wait(payment: Payment, signal: AbortSignal | undefined): Promise<Receipt> {
-    let unsubscribe: (() => void) | undefined;
-    return new Promise<Receipt>((resolve, reject) => {
-      const waiter = {
-        payment,
-        settle: (result: Receipt | Error) => {
-          this.#waiters.delete(waiter);
-          if (this.#waiters.size === 0) this.#running.abort();
-          if (result instanceof Error) reject(result);
-          else resolve(result);
-        },
-      };
-      this.#waiters.add(waiter);
-      if (payment.outcome) waiter.settle(payment.outcome);
-      unsubscribe = onAbort(signal, () => waiter.settle(new OutcomeUnknown(payment.id, signal?.reason)));
-      this.#fillWindow();
-    }).finally(() => unsubscribe?.());
-  }
-
-  #fillWindow(): void {
-    if (this.#waiters.size === 0) return;
-    if (this.#running.signal.aborted) this.#running = new AbortController();
-    for (const payment of this.#queue.slice(0, WINDOW)) {
-      if (this.#inFlight.size < WINDOW && !this.#inFlight.has(payment)) void this.#run(payment, this.#running.signal);
+  async #run(): Promise<void> {
+    let backoff = new Backoff();
+    while (!this.context.closed.aborted) {
+      this.#wakeUp = new AbortController();
+      const activity = await this.#iterate();
+      if (activity !== 'stalled') backoff = new Backoff();
+      await sleepInBackground(this.#pauseMs(activity, backoff), this.#wakeUp.signal).catch(() => undefined);
     }
   }
 
-  async #run(payment: Payment, signal: AbortSignal): Promise<void> {
-    this.#inFlight.add(payment);
+  #pauseMs(activity: Activity, backoff: Backoff): number {
+    const { store, calls } = this.context;
+    if (activity === 'progress') return 0;
+    if (calls.waiting.length > 0) return backoff.next();
+    if (activity === 'stalled') return UNATTENDED_PERIOD_MS - (performance.now() % UNATTENDED_PERIOD_MS);
+    // Without a timer, a wallet that was dropped without `close` can be garbage-collected.
+    return store.isShared ? IDLE_POLL_MS : Infinity;
+  }
+
+  async #iterate(): Promise<Activity> {
+    const { node, store, keyring, calls, closed, logger } = this.context;
+    await node.ready().catch(() => undefined);
+    // A later call may follow a remedy, so this round's failures must not end it.
+    const { waiting } = calls;
+    const [limit, round] = [node.batchSize, new Round(this.context, waiting)];
+    let records: SignedRecord[] = [];
     try {
-      await this.#deliver(payment, signal);
-    } catch (error) {
-      // The payments stay queued for the next call.
-      if (!signal.aborted) {
-        for (const waiter of this.#waiters) waiter.settle(new OutcomeUnknown(waiter.payment.id, error));
-      }
-    }
-    this.#inFlight.delete(payment);
-    this.#fillWindow();
-  }
-
-  /** Returns when the payment has left the window. Throws if the whole wallet cannot make progress. */
-  async #deliver(payment: Payment, signal: AbortSignal): Promise<void> {
-    const backoff = new Backoff();
-    while (this.#queue.indexOf(payment) < WINDOW) {
-      const step = await attempt(this.client, this.keyring, payment, this.#queue[0]?.nonce === payment.nonce, signal);
-      let failure: unknown;
+      const replayed = this.#needsReplay ? await this.#replay() : undefined;
+      records = await store.open(keyring.sender.hex, limit);
       try {
-        switch (step.action) {
-          case 'finish':
-            this.#finish(payment, step.outcome);
-            return;
-          case 'pruned':
-            this.#finish(payment, new OutcomeUnknown(payment.id, step.error));
-            return;
-          case 'halt':
-            throw step.error;
-          case 'resend':
-            failure = step.error;
-            break;
-          case 'sign':
-            await this.resigner.sameNonce(payment, step.cancels, signal);
-            break;
-          case 'superseded':
-            if (!this.resigner.newNonce) {
-              this.#finish(payment, new NotApplied('NonceTooLow', 'another transaction has used its nonce'));
-              return;
-            }
-            await this.resigner.newNonce(payment, signal);
-            this.#remove(payment);
-            this.enqueue(payment);
-        }
-      } catch (error) {
-        if (!isTransient(error)) throw error;
-        failure = error;
+        await round.run(records);
+      } finally {
+        // Even if the node has failed, another wallet may have stored outcomes.
+        const last = records[limit - 1]?.nonce;
+        await this.#answer(waiting.filter(({ nonce = 0n }) => last === undefined || nonce <= last));
       }
-      await backoff.pause(failure, signal);
+      this.#hasTime = readBudget();
+      this.#needsReplay ||= round.hasGap;
+      // Only a replay finds the nonce that causes a gap.
+      this.#report(round.hasGap || records.length === 0 ? replayed?.blocker : round.blocker);
+      if (round.isBlocked) {
+        calls.fail(waiting.filter(({ nonce }) => calls.blockerOf(nonce)), new BizraError('it cannot be delivered'));
+      }
+      if (round.hasProgress || replayed?.hasProgress) return 'progress';
+      return records.length > 0 || this.#needsReplay ? 'stalled' : 'idle';
+    } catch (error) {
+      if (closed.aborted) return 'idle';
+      if (records[0]) this.#report(failureOf(records[0], error));
+      else logger.warn(`cannot deliver payments: ${messageOf(error)}`);
+      // A call outlasts any outage of the node, but only a short one of the store.
+      if (!isTransient(error) && !(mayRecover(error) && this.#hasTime())) calls.fail(waiting, error);
+      return 'stalled';
     }
   }
 
-  #finish(payment: Payment, result: Receipt | NotApplied | OutcomeUnknown): void {
-    this.#remove(payment);
-    if (!(result instanceof OutcomeUnknown)) payment.outcome = result;
-    for (const waiter of this.#waiters) if (waiter.payment === payment) waiter.settle(result);
+  async #replay(): Promise<Replay> {
+    const account = this.accountAtStart ?? (await this.context.node.account(this.context.keyring.sender.hex));
+    this.accountAtStart = undefined;
+    const result = await replay(this.context, account);
+    this.#needsReplay = !result.isDone;
+    return result;
   }
 
-  #remove(payment: Payment): void {
-    this.#queue.splice(this.#queue.indexOf(payment), 1);
+  async #answer(waiting: readonly Call[]): Promise<void> {
+    const { store, keyring, calls } = this.context;
+    const records = await lookUp(store, keyring.account.hex, waiting.map(({ id }) => id));
+    for (const call of waiting) {
+      const record = records.get(call.id);
+      if (record?.outcome) call.end(record);
+      else if (record?.open) call.nonce = record.nonce;
+      else calls.fail([call], new BizraError(record ? PARKED : 'the store has lost it; check the chain first'));
+    }
+  }
+
+  #report(blocker: Blocker | undefined): void {
+    const { calls, logger } = this.context;
+    const old = calls.blocker;
+    calls.blocker = blocker;
+    if (blocker?.nonce === old?.nonce && blocker?.reason === old?.reason) return;
+    if (blocker) logger.warn(`delivery ${describeBlocker(blocker)}`);
+    else logger.info('delivery has resumed');
   }
 }

@@ -1,19 +1,18 @@
-// The arguments of `Wallet.pay`, and their validation.
+// The arguments of `Wallet.pay` and `Wallet.execute`, and their validation.
 
-import { checkAsset, COIN } from '../actions.js';
+import { checkAsset, COIN, type Action } from '../actions.js';
 import { Address } from '../address.js';
 import { checkU64 } from '../bytes.js';
+import { cached } from '../cache.js';
 import { isUsableKey } from '../ed25519.js';
-import { FormatError, messageOf, NotApplied } from '../errors.js';
-import { memoBytes, type Memo } from '../transaction.js';
-import type { PaymentBody } from './payment.js';
+import { FormatError, messageOf } from '../errors.js';
+import type { Chain } from '../responses.js';
+import type { Signer } from '../signer.js';
+import { memoBytes, prepareAtomic, type Memo } from '../transaction.js';
+import type { Draft, Keyring } from './keyring.js';
+import { orderOf } from './order.js';
 
-export interface PaymentRequest {
-  to: Address | string;
-  /** In base units. */
-  amount: bigint;
-  /** The number of an issued asset. The default is the coin. */
-  asset?: number;
+export interface RequestTerms {
   memo?: Memo;
   /** The default is the chain's minimum. */
   fee?: bigint;
@@ -23,20 +22,72 @@ export interface PaymentRequest {
   signal?: AbortSignal;
 }
 
-export interface Order extends PaymentBody {
-  readonly fee: bigint | undefined;
+export interface PaymentRequest extends RequestTerms {
+  to: Address | string;
+  /** In base units. */
+  amount: bigint;
+  /** The number of an issued asset. The default is the coin. */
+  asset?: number;
 }
 
-/** Returns a validated copy of the request, or the error to throw if its `id` turns out to be new. */
-export function readOrder({ to, amount, asset = COIN, memo, fee }: PaymentRequest): Order | NotApplied {
-  let reason = 'InvalidRecipient';
+export interface ExecuteRequest extends RequestTerms {
+  /** 1 to 16 actions, which take effect together or not at all. */
+  actions: readonly Action<Address | string>[];
+  /** The signers of the other parties, and of the keys that `SetKeys` adds. */
+  coSigners?: readonly Signer[];
+}
+
+/** The outcome of a request for which nothing is signed. */
+export interface Refusal {
+  readonly reason: string;
+  readonly detail: string;
+}
+
+class InvalidRecipient extends FormatError {}
+
+const readRecipient = cached((text: string) => {
   try {
-    const recipient = Address.parse(to);
-    if (!isUsableKey(recipient.bytes)) throw new FormatError('the recipient is not a usable Ed25519 public key');
-    reason = 'InvalidArgument';
+    const recipient = Address.parse(text);
+    if (isUsableKey(recipient.bytes)) return recipient;
+  } catch (error) {
+    throw new InvalidRecipient(messageOf(error));
+  }
+  throw new InvalidRecipient('the recipient is not a usable Ed25519 public key');
+});
+
+function checkRecipient(to: Address | string): Address {
+  return readRecipient(to instanceof Address ? to.hex : to);
+}
+
+export function readPayment(request: PaymentRequest, keyring: Keyring): Draft | Refusal {
+  const { to, amount, asset = COIN, memo, fee } = request;
+  return orRefusal(() => {
+    const [party, recipient] = [keyring.account.address, checkRecipient(to)];
+    const actions: Action[] = [
+      { kind: 'Pay', party, asset: checkAsset(asset), recipient, amount: checkU64(amount, 'amount') },
+    ];
     if (fee !== undefined) checkU64(fee, 'fee');
-    return { recipient, asset: checkAsset(asset), amount: checkU64(amount, 'amount'), memo: memoBytes(memo), fee };
-  } catch (cause) {
-    return new NotApplied(reason, messageOf(cause), { cause });
+    return { order: { actions, memo: memoBytes(memo) }, signers: keyring.signersFor(actions), fee };
+  });
+}
+
+export function readActions(request: ExecuteRequest, keyring: Keyring, chain: Chain): Draft | Refusal {
+  const { actions, coSigners, memo, fee } = request;
+  return orRefusal(() => {
+    for (const action of actions) if ('recipient' in action) checkRecipient(action.recipient);
+    const signers = keyring.signersFor(actions, coSigners);
+    const keys = signers.map(({ publicKey }) => new Address(publicKey));
+    // Encoding and decoding checks every rule, and copies the caller's objects.
+    const terms = { ...chain, sender: keyring.sender.address, nonce: 0n, fee: fee ?? 0n, expiryHeight: 1n };
+    return { order: orderOf(prepareAtomic({ ...terms, signers: keys, actions, memo })), signers, fee };
+  });
+}
+
+function orRefusal(read: () => Draft): Draft | Refusal {
+  try {
+    return read();
+  } catch (error) {
+    const reason = error instanceof InvalidRecipient ? 'InvalidRecipient' : 'InvalidArgument';
+    return { reason, detail: messageOf(error) };
   }
 }

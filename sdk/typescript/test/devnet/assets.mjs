@@ -4,13 +4,13 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 
 import * as sdk from '@bizra/sdk';
+import { openStore } from '@bizra/sdk/node';
 
-import { createAsset, newSigner, nonces } from '../support/accounts.mjs';
-import { problem, proxy } from '../support/server.mjs';
+import { abandon, createAsset, newSigner, nonces, notApplied } from '../support/accounts.mjs';
+import { outage, proxy } from '../support/server.mjs';
 
 const { Address, COIN, signTransaction } = sdk;
 const addressOf = ({ publicKey }) => new Address(publicKey);
-const notApplied = (reason) => ({ name: 'NotApplied', reason });
 
 function assertHas(actual, expected) {
   assert.deepEqual(actual, { ...actual, ...expected });
@@ -117,8 +117,40 @@ export function assetTests({ url, genesisFile, client, bank, newAccount }) {
         await assert.rejects(wallet.pay({ ...request, fee: 0n, id: 'canceled' }), notApplied('FeeTooLow'));
         await Promise.all([...'abc'].map((id) => wallet.pay({ ...request, id })));
         await assert.rejects(wallet.pay({ ...request, asset: COIN, id: 'a' }), sdk.PaymentConflict);
+        await wallet.close();
       }
-      assert.deepEqual([(await client.holding(asset, to)).balance, journal.entries.length], [3n * request.amount, 5]);
+      assert.deepEqual([(await client.holding(asset, to)).balance, journal.entries.length], [3n * request.amount, 4]);
+    },
+
+    async 'a mint and a swap are applied once, however often their IDs are repeated'() {
+      const [{ open, signer, address: me }, other] = [await newAccount(), await newAccount()];
+      const asset = await issue(signer, 1n);
+      const mint = { id: 'mint', actions: [{ kind: 'Mint', party: me, asset, recipient: me, amount: 100n }] };
+      const actions = [
+        { kind: 'Pay', party: me, asset, recipient: other.address, amount: 30n },
+        { kind: 'Pay', party: other.address, asset: COIN, recipient: me, amount: 7n },
+      ];
+      const swap = { id: 'swap', actions, coSigners: [other.signer] };
+      for (let start = 0; start < 2; start++) {
+        const wallet = await open();
+        await Promise.all([mint, mint, { ...mint, id: 'equal' }, swap, swap].map((one) => wallet.execute(one)));
+        await assert.rejects(wallet.execute({ ...swap, id: 'mint' }), sdk.PaymentConflict);
+        await assert.rejects(wallet.execute({ id: 'empty', actions: [] }), notApplied('InvalidArgument'));
+        await wallet.close();
+      }
+      const [holding, { balance }] = [await client.holding(asset, me), await client.account(other.address)];
+      assert.deepEqual([holding.balance, balance], [171n, 993n]);
+    },
+
+    async 'an open payment names its sponsor to a wallet that has another sender'(t) {
+      const [{ open, to, received }, { signer, address }] = [await newAccount(), await newAccount()];
+      const [node, request] = [await outage(t, url), { to, amount: 5n, id: 'a' }];
+      const sponsored = await open(node.url, { sponsor: { account: address, signer: [signer] } });
+      await abandon(t, sponsored, request);
+      const alone = await open();
+      await assert.rejects(alone.pay(request), { name: 'OutcomeUnknown', message: new RegExp(String(address)) });
+      node.isDown = false;
+      assert.deepEqual([await sponsored.wait('a'), await received()], [await alone.pay(request), 5n]);
     },
 
     async 'an asset payment that cannot succeed is not applied'() {
@@ -131,7 +163,7 @@ export function assetTests({ url, genesisFile, client, bank, newAccount }) {
       await assert.rejects(stranger.pay({ to, amount: 1n }), notApplied('Unauthorized'));
       await send([signer], [{ kind: 'SetHolder', party: address, asset, holder: to, frozen: true }]);
       await assert.rejects(wallet.pay({ to, asset, amount: 5n }), notApplied('HolderFrozen'));
-      assert.equal(journal.entries.length, 1);
+      assert.equal(journal.entries.filter(({ cancels }) => !cancels).length, 1);
     },
 
     async 'a journal survives a key rotation'() {
@@ -139,19 +171,20 @@ export function assetTests({ url, genesisFile, client, bank, newAccount }) {
       const [wallet, before, after] = [await open(), { to, amount: 1n, id: 'a' }, { to, amount: 2n, id: 'b' }];
       const [receipt, keys] = [await wallet.pay(before), await rotate(signer)];
       await assert.rejects(wallet.pay(after), { name: 'OutcomeUnknown', message: /Unauthorized/ });
+      await wallet.close();
       const rotated = await open(url, { account, signer: keys.slice(1) });
       assert.deepEqual((await Promise.all([rotated.pay(before), rotated.pay(after)]))[0], receipt);
       assert.deepEqual([nonces(journal), await received()], [[0n, 1n, 1n], 3n]);
     },
 
-    async 'Unauthorized does not hide an applied payment'(t) {
+    async "an old node's Unauthorized does not hide an applied payment"(t) {
       const { open, to, journal, received } = await newAccount();
-      const lying = await proxy(t, url, async ({ transaction, forward }) => {
+      const lying = await proxy(t, url, async ({ transaction, forward, reject }) => {
         if (!transaction) return;
         await forward();
         await client.waitForReceipt(transaction.id);
-        return problem(400, 'Unauthorized');
-      });
+        return reject(400, 'Unauthorized');
+      }, { batches: false });
       await (await open(lying)).pay({ to, amount: 5n });
       assert.deepEqual([journal.entries.length, await received()], [1, 5n]);
     },
@@ -160,7 +193,7 @@ export function assetTests({ url, genesisFile, client, bank, newAccount }) {
       const { open, signer, address, to, journal } = await newAccount();
       const pay = { kind: 'Pay', party: address, asset: COIN, recipient: to, amount: 1n };
       const valid = await client.prepare({ sender: address, signers: [address], actions: [pay] });
-      for (const change of [{ genesisHash: '00'.repeat(32) }, { actions: [pay, pay] }]) {
+      for (const change of [{ genesisHash: '00'.repeat(32) }, { sender: to, actions: [{ ...pay, party: to }] }]) {
         const { bytes } = await signTransaction(sdk.prepareAtomic({ ...valid, ...change }), [signer]);
         journal.entries[0] = { id: 'a', transaction: sdk.toHex(bytes) };
         await assert.rejects(open(), sdk.JournalError);
@@ -171,11 +204,12 @@ export function assetTests({ url, genesisFile, client, bank, newAccount }) {
       const manual = await readFile(new URL('../../../../docs/sdk-typescript.md', import.meta.url), 'utf8');
       const section = manual.slice(manual.indexOf('## Assets'), manual.indexOf('## Signers'));
       const program = [...section.matchAll(/```js\n(.*?)```/gs)].map((match) => match[1]).join('');
-      const { open, signer, to, journal } = await newAccount();
+      const { open, signer, to, file } = await newAccount();
+      const store = openStore(file('db'));
       const [first, second, third] = Array.from({ length: 3 }, newSigner);
-      const [wallet, printed] = [await open(), []];
+      const [wallet, printed] = [await open(url, { store }), []];
       const console = { log: (value) => printed.push(value) };
-      const names = { ...sdk, client, signer, wallet, to, journal, first, second, third, console };
+      const names = { ...sdk, client, signer, wallet, to, store, first, second, third, console };
       const run = new Function(...Object.keys(names), `return (async () => { ${program}; return asset; })()`);
       const asset = await run(...Object.values(names));
       assert.deepEqual([printed[0], (await client.holding(asset, to)).balance], ['12.50', 1850n]);

@@ -2,13 +2,21 @@
 
 import assert from 'node:assert/strict';
 
-import { nonces } from '../support/accounts.mjs';
-import { problem, proxy } from '../support/server.mjs';
+import { Client, signTransfer } from '@bizra/sdk';
+
+import { nonces, notApplied } from '../support/accounts.mjs';
+import { problem, proxy as anyProxy } from '../support/server.mjs';
 
 const changed = async (response, fields) => Response.json({ ...(await response.json()), ...fields });
-const notApplied = (reason) => ({ name: 'NotApplied', reason });
 
-export function deliveryTests({ url, client, bank, newAccount }) {
+export function deliveryTests(network) {
+  const old = Object.entries(retryTests(network, { batches: false })).map(([name, run]) => [`${name} (old node)`, run]);
+  return { ...retryTests(network, { batches: true }), ...Object.fromEntries(old) };
+}
+
+function retryTests({ url, client, bank, newAccount }, server) {
+  const proxy = (t, target, intercept) => anyProxy(t, target, intercept, server);
+
   /** Returns a wallet whose first payment loses its nonce to a payment of 100 from another wallet. */
   async function withRival(t, { open, to }, options) {
     const rival = await open(url, { journal: undefined });
@@ -19,13 +27,11 @@ export function deliveryTests({ url, client, bank, newAccount }) {
   return {
     async 'concurrent payments arrive once although requests and responses are lost'(t) {
       const { open, to, journal, received } = await newAccount();
-      const counts = new Map();
-      const lossy = await proxy(t, url, async ({ transaction, forward }) => {
-        if (!transaction) return;
-        const count = counts.set(transaction.id, (counts.get(transaction.id) ?? 0) + 1).get(transaction.id);
-        if (count > 1) return;
-        if (transaction.nonce % 3n === 0n) return problem(429, 'Busy');
-        if (transaction.nonce % 3n === 1n) await forward();
+      let count = 0;
+      const lossy = await proxy(t, url, async ({ transaction, forward, reject }) => {
+        if (!transaction || ++count > 4) return;
+        if (count === 1) return reject(429, 'Busy');
+        if (count > 2) await forward();
         throw new Error('lost');
       });
       const wallet = await open(lossy);
@@ -48,50 +54,57 @@ export function deliveryTests({ url, client, bank, newAccount }) {
     async 'a false Expired does not pay twice, even if the node is trusted'(t) {
       const { open, to, journal, received } = await newAccount();
       let first;
-      const lying = await proxy(t, url, async ({ transaction, forward }) => {
+      const lying = await proxy(t, url, async ({ path, transaction, forward, reject }) => {
+        if (first && path === '/v1/chain') return changed(await forward(), { finalizedHeight: 50_000 });
         if (!transaction || first) return;
         first = transaction.id;
         await forward();
         await client.waitForReceipt(first);
-        return problem(400, 'Expired');
+        return reject(400, 'Expired');
       });
       const receipt = await (await open(lying, { trustNode: true })).pay({ to, amount: 5n });
       assert.deepEqual([receipt.id, nonces(journal), await received()], [first, [0n, 0n], 5n]);
     },
 
+    async 'a rejection that the chain does not confirm adds no version'(t) {
+      const { open, to, journal } = await newAccount();
+      const lies = ['Expired', 'ExpiryTooFar', 'FeeTooLow', 'AddedLater'];
+      const lying = await proxy(t, url, ({ transaction, reject }) => transaction && lies[0] && reject(400, lies.pop()));
+      await (await open(lying)).pay({ to, amount: 5n });
+      assert.deepEqual([lies, journal.entries.length], [[], 1]);
+    },
+
     async 'a rejected payment is canceled, and does not block later ones'(t) {
       const { open, to, journal, received } = await newAccount();
-      const held = await proxy(t, url, ({ transaction }) => {
-        if (transaction && journal.entries.length < 2) return problem(503, 'Unavailable');
-      });
-      const wallet = await open(held);
-      const request = { to, amount: 7n, fee: 0n, id: 'cheap' };
-      await Promise.all([assert.rejects(wallet.pay(request), notApplied('FeeTooLow')), wallet.pay({ to, amount: 5n })]);
-      assert.deepEqual(journal.entries.map(({ cancels }) => cancels), [undefined, undefined, 'FeeTooLow']);
-      await assert.rejects((await open()).pay(request), notApplied('FeeTooLow'));
+      const wallet = await open(await proxy(t, url, async ({ path, forward }) => {
+        if (path.startsWith('/v1/accounts')) return changed(await forward(), { balance: '9999' });
+      }));
+      const [request, reason] = [{ to, amount: 2000n, id: 'large' }, 'InsufficientBalance'];
+      await Promise.all([assert.rejects(wallet.pay(request), notApplied(reason)), wallet.pay({ to, amount: 5n })]);
+      assert.deepEqual(journal.entries.map(({ cancels }) => cancels), [undefined, undefined, reason, reason]);
+      await wallet.close();
+      await assert.rejects((await open()).pay(request), notApplied(reason));
       assert.equal(await received(), 5n);
     },
 
-    async 'if the cancellation is rejected too, the payment stays queued'(t) {
+    async 'if the cancellation is rejected too, the payment stays open'(t) {
       const { open, to, address, received } = await newAccount(10n);
       const wallet = await open(await proxy(t, url, async ({ path, forward }) => {
         if (path.startsWith('/v1/accounts')) return changed(await forward(), { balance: '99' });
       }));
       await wallet.pay({ to, amount: 9n });
-      await assert.rejects(wallet.pay({ to, amount: 5n, id: 'a' }), { name: 'OutcomeUnknown', id: 'a' });
+      await assert.rejects(wallet.pay({ to, amount: 5n, id: 'a' }), { name: 'OutcomeUnknown', message: /nonce 1/ });
       await bank.pay({ to: address, amount: 100n });
-      await wallet.pay({ to, amount: 5n, id: 'a' });
-      assert.equal(await received(), 14n);
+      await assert.rejects(wallet.wait('a'), notApplied('InsufficientBalance'));
+      assert.equal(await received(), 9n);
     },
 
     async 'a Failed receipt is NotApplied'(t) {
-      const { open, to } = await newAccount();
-      const wallet = await open(await proxy(t, url, async ({ path, forward }) => {
-        if (!path.startsWith('/v1/transactions/')) return;
-        const response = await forward();
-        return response.ok ? changed(response, { status: 'Failed', failure: 'X' }) : response;
-      }));
-      await assert.rejects(wallet.pay({ to, amount: 5n }), notApplied('X'));
+      const { open, address } = await newAccount();
+      const wallet = await open(await proxy(t, url, () => undefined));
+      const actions = [{ kind: 'Burn', party: address, asset: 999, amount: 1n }];
+      await assert.rejects(wallet.execute({ actions, id: 'a' }), notApplied('UnknownAsset'));
+      assert.equal((await wallet.status('a')).receipt.failedAction, 0);
     },
 
     async 'a payment that loses its nonce is NotApplied'(t) {
@@ -104,7 +117,9 @@ export function deliveryTests({ url, client, bank, newAccount }) {
     async 'with trustNode, a payment that loses its nonce gets a new one'(t) {
       const account = await newAccount();
       const request = { to: account.to, amount: 5n, id: 'a' };
-      const receipt = await (await withRival(t, account, { trustNode: true })).pay(request);
+      const wallet = await withRival(t, account, { trustNode: true });
+      const receipt = await wallet.pay(request);
+      await wallet.close();
       assert.deepEqual(await (await account.open(url, { trustNode: true })).pay(request), receipt);
       assert.deepEqual([nonces(account.journal), await account.received()], [[0n, 1n], 105n]);
     },
@@ -112,8 +127,9 @@ export function deliveryTests({ url, client, bank, newAccount }) {
     async 'Pruned, 401 and 403 leave the outcome unknown until pay is called again'(t) {
       const { open, to, journal, received } = await newAccount();
       let rejection;
-      const wallet = await open(await proxy(t, url, ({ transaction }) => transaction && rejection?.clone()));
-      for (rejection of [problem(410, 'Pruned'), problem(401, 'Unauthorized'), new Response('', { status: 403 })]) {
+      const wallet = await open(await proxy(t, url, ({ transaction, reject }) => transaction && rejection?.(reject)));
+      const denials = [() => problem(401, 'Unauthorized'), () => new Response('', { status: 403 })];
+      for (rejection of [(reject) => reject(410, 'Pruned'), ...denials]) {
         await assert.rejects(wallet.pay({ to, amount: 5n, id: 'a' }), { name: 'OutcomeUnknown', id: 'a' });
       }
       rejection = undefined;
@@ -121,15 +137,17 @@ export function deliveryTests({ url, client, bank, newAccount }) {
       assert.deepEqual([journal.entries.length, await received()], [1, 5n]);
     },
 
-    async 'a payment that cannot succeed is refused without signing'() {
-      const { open, to, journal } = await newAccount();
-      const wallet = await open();
-      await assert.rejects(wallet.pay({ to, amount: 1000n }), notApplied('InsufficientBalance'));
-      await assert.rejects(wallet.pay({ to, amount: 5 }), notApplied('InvalidArgument'));
-      for (const bad of ['00'.repeat(32), `02${'00'.repeat(31)}`, 'bizra1typo']) {
-        await assert.rejects(wallet.pay({ to: bad, amount: 1n }), notApplied('InvalidRecipient'));
-      }
-      assert.deepEqual(journal.entries, []);
+    async 'a batch returns receipts and rejections in order'(t) {
+      const { signer, to } = await newAccount();
+      const fields = { chainId: 'devnet', fee: 1n, expiryHeight: 90_000n, recipient: to, amount: 1n };
+      const [first, late] = await Promise.all([0n, 9n].map((nonce) => signTransfer(signer, { ...fields, nonce })));
+      const foreign = await signTransfer(signer, { ...fields, nonce: 1n, chainId: 'other' });
+      const through = new Client(await proxy(t, url, () => undefined));
+      const results = await through.submitBatch([first, foreign.bytes, late], { waitMs: 30_000 });
+      const summary = results.map(({ status, reason }) => reason ?? status);
+      assert.deepEqual(summary, ['Applied', 'WrongChain', 'NonceTooHigh']);
+      assert.equal(results[0].id, first.id);
+      await assert.rejects(through.submitBatch(Array(1025).fill(first)), { name: 'FormatError' });
     },
   };
 }

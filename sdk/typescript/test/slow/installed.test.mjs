@@ -64,6 +64,18 @@ test('the installed package', { timeout: 600_000 }, async (t) => {
     assert.equal((await client.account(/bizra1\w+/.exec(code)[0])).balance, 250n);
   });
 
+  await t.test('names a missing driver, and pays from a store once it has one', async (t) => {
+    await copyFile(join(PACKAGE, 'test/worker.mjs'), join(cwd, 'worker.mjs'));
+    const worker = (store) => start(t, process.execPath, ['worker.mjs', url, keyFile, store, '/dev/null'], { cwd });
+    const { child: lacking, stop } = await worker(`postgres:///unused?host=${cwd}`);
+    assert.match(String(await once(lacking.stderr, 'data')), /npm install pg/);
+    await stop('SIGTERM');
+    await run('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund', 'libsql'], { cwd });
+    const { child } = await worker('payments.db');
+    child.stdin.end(`a ${newAddress()} 5\n`);
+    assert.match(await text(child.stdout), /^a Applied/);
+  });
+
   await t.test('runs the shop, which counts each deposit once across a crash', async (t) => {
     await copyFile(join(PACKAGE, '../../examples/shop/shop.mjs'), join(cwd, 'shop.mjs'));
     const to = newAddress();

@@ -1,0 +1,119 @@
+// SQLite through `node:sqlite`, or through the package `libsql` before Node.js 22.13.
+
+import { resolve } from 'node:path';
+
+import { sleep } from '../abort.js';
+import { cached } from '../cache.js';
+import { importDriver, statements, TIMEOUT_MS, type Database } from './database.js';
+
+/** The part that both drivers have in common. */
+interface Connection {
+  exec(sql: string): void;
+  prepare(sql: string): Statement;
+  close(): void;
+}
+
+interface Statement {
+  all(parameters: object): Record<string, string | null>[];
+  run(parameters: object): unknown;
+}
+
+type Driver = new (path: string) => Connection;
+
+interface Session {
+  connection: Connection;
+  prepared: (statement: string) => Statement;
+}
+
+const BUSY = 5;
+const CONSTRAINT_PRIMARYKEY = 1555;
+const CONSTRAINT_UNIQUE = 2067;
+const sql = statements('sqlite');
+
+export class Sqlite implements Database {
+  readonly name: string;
+  #driver: Driver | undefined;
+  #session: Session | undefined;
+
+  constructor(path: string) {
+    // An absolute path cannot be taken for a URL or an in-memory database.
+    this.name = resolve(path);
+  }
+
+  script(statement: string): Promise<void> {
+    return this.#run(({ connection }) => connection.exec(sql(statement)));
+  }
+
+  query(statement: string, ...parameters: string[]): Promise<(string | null)[][]> {
+    const named = Object.fromEntries(parameters.map((value, index) => [index + 1, value]));
+    return this.#run(({ connection, prepared }) => {
+      if (sql(statement).startsWith('SELECT')) return prepared(statement).all(named).map((row) => Object.values(row));
+      // Take the lock first. A statement that fails as busy can stay active, and keep later writes from committing.
+      connection.exec('BEGIN IMMEDIATE');
+      try {
+        prepared(statement).run(named);
+        connection.exec('COMMIT');
+      } catch (error) {
+        rollBack(connection);
+        throw error;
+      }
+      return [];
+    });
+  }
+
+  isConflict(error: unknown): boolean {
+    return [CONSTRAINT_PRIMARYKEY, CONSTRAINT_UNIQUE].includes(codeOf(error));
+  }
+
+  close(): Promise<void> {
+    this.#session?.connection.close();
+    this.#session = undefined;
+    return Promise.resolve();
+  }
+
+  async #run<T>(task: (session: Session) => T): Promise<T> {
+    this.#driver ??= await loadDriver();
+    for (const deadline = performance.now() + TIMEOUT_MS; ; ) {
+      try {
+        return task((this.#session ??= connect(this.#driver, this.name)));
+      } catch (error) {
+        if (codeOf(error) % 256 === BUSY && performance.now() < deadline) {
+          await sleep(10 * Math.random());
+          continue;
+        }
+        if (!this.isConflict(error)) await this.close();
+        throw error;
+      }
+    }
+  }
+}
+
+async function loadDriver(): Promise<Driver> {
+  const builtIn = process.getBuiltinModule('node:sqlite') as { DatabaseSync: Driver } | undefined;
+  return builtIn?.DatabaseSync ?? ((await importDriver('libsql')) as Driver);
+}
+
+function connect(driver: Driver, path: string): Session {
+  const connection = new driver(path);
+  try {
+    // The drivers are synchronous, so a long wait for another process would block the event loop.
+    connection.exec(`${sql('connect')} PRAGMA busy_timeout = 10;`);
+  } catch (error) {
+    connection.close();
+    throw error;
+  }
+  return { connection, prepared: cached((statement: string) => connection.prepare(sql(statement))) };
+}
+
+function rollBack(connection: Connection): void {
+  try {
+    connection.exec('ROLLBACK');
+  } catch {
+    // Some errors, such as a full disk, have already ended the transaction.
+  }
+}
+
+function codeOf(error: unknown): number {
+  const { errcode, rawCode } = error as { errcode?: number; rawCode?: number };
+  return errcode ?? rawCode ?? 0;
+}

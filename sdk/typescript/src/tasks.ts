@@ -1,0 +1,32 @@
+// Limits on how many asynchronous tasks run at a time.
+
+import { sleep } from './abort.js';
+
+export const CONCURRENCY = 64;
+
+/** Signing in memory never returns to the event loop, so a long list of tasks would block I/O and timers. */
+const YIELD_INTERVAL_MS = 20;
+
+/** Maps `CONCURRENCY` items at a time, in order. */
+export async function mapConcurrently<T, R>(items: readonly T[], task: (item: T) => Promise<R>): Promise<R[]> {
+  const results: R[] = [];
+  for (let yieldedAt = performance.now(); results.length < items.length; ) {
+    if (performance.now() - yieldedAt > YIELD_INTERVAL_MS) {
+      await sleep(0);
+      yieldedAt = performance.now();
+    }
+    results.push(...(await Promise.all(items.slice(results.length, results.length + CONCURRENCY).map(task))));
+  }
+  return results;
+}
+
+/** Runs tasks one at a time, in the order of their arrival. */
+export class Lock {
+  #last: Promise<unknown> = Promise.resolve();
+
+  run<T>(task: () => Promise<T>): Promise<T> {
+    const result = this.#last.then(task);
+    this.#last = result.catch(() => undefined);
+    return result;
+  }
+}

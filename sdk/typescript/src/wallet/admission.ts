@@ -1,0 +1,121 @@
+// Decides which new requests the sender can afford, and from which nonce they are signed.
+
+import { COIN } from '../actions.js';
+import { cached } from '../cache.js';
+import type { Account } from '../responses.js';
+import { hasReason, isTransient } from '../retry.js';
+import type { Position } from '../store/store.js';
+import type { Context } from './context.js';
+import { among, type Draft, type Party } from './keyring.js';
+import { costOf, singlePayment } from './order.js';
+import type { Refusal } from './request.js';
+
+const ACCOUNT_MAX_AGE_MS = 1_000;
+const CHAIN_MAX_AGE_MS = 10_000;
+
+type IdleCheck = (draft: Draft) => Promise<Refusal | undefined>;
+
+export interface Plan {
+  nonce: bigint;
+  refusals: Map<Draft, Refusal>;
+}
+
+export function nextNonce(position: Position, account: Account): bigint {
+  return position.nextNonce > account.nextNonce ? position.nextNonce : account.nextNonce;
+}
+
+export class Admission {
+  #readAt = -Infinity;
+  #triedAt = -Infinity;
+
+  /** `account` is the sender's, as last read. */
+  constructor(private readonly context: Context, private account: Account) {}
+
+  /** A refusal is final, so it rests on reads made after `calledAt`. */
+  async plan(drafts: readonly Draft[], calledAt: number): Promise<Plan> {
+    const { node } = this.context;
+    let position = await this.#position();
+    const isRecent = position.hasOpen && performance.now() - this.#triedAt < ACCOUNT_MAX_AGE_MS;
+    if (this.#readAt < calledAt && !isRecent) {
+      try {
+        await node.readChain(performance.now() - CHAIN_MAX_AGE_MS);
+        position = await this.#refresh();
+      } catch (error) {
+        if (!position.hasOpen || !isTransient(error)) throw error;
+      } finally {
+        this.#triedAt = performance.now();
+      }
+    }
+    const checkIdle = this.#idleCheck();
+    let refusals = await this.#refusals(drafts, position, checkIdle);
+    if (refusals.size > 0) {
+      if (node.chain.minimumFee > 0n) await node.readChain(calledAt);
+      if (this.#readAt < calledAt) position = await this.#refresh();
+      refusals = await this.#refusals(drafts, position, checkIdle);
+    }
+    return { nonce: nextNonce(position, this.account), refusals };
+  }
+
+  #position(): Promise<Position> {
+    return this.context.store.position(this.context.keyring.sender.hex, this.account.nonce);
+  }
+
+  async #refresh(): Promise<Position> {
+    this.account = await this.context.node.account(this.context.keyring.sender.hex);
+    this.#readAt = performance.now();
+    return this.#position();
+  }
+
+  async #refusals(drafts: readonly Draft[], position: Position, checkIdle: IdleCheck): Promise<Map<Draft, Refusal>> {
+    const [{ address, balance }, { minimumFee }] = [this.account, this.context.node.chain];
+    const refusals = new Map<Draft, Refusal>();
+    let remaining = balance > position.cost ? balance - position.cost : 0n;
+    let isIdle = !position.hasOpen;
+    for (const draft of drafts) {
+      const { order, fee = minimumFee } = draft;
+      const cost = costOf(order, address, fee);
+      let refusal: Refusal | undefined;
+      if (cost > remaining) {
+        const detail = `it needs ${cost} base units of the coin, but ${String(address)} has ${remaining} left`;
+        const remedy = cost > fee ? 'fund it' : 'fund it, or use a sponsor';
+        refusal = { reason: 'InsufficientBalance', detail: `${detail}; ${remedy}` };
+      } else if (fee < minimumFee) {
+        refusal = { reason: 'FeeTooLow', detail: `its fee of ${fee} is below the chain's minimum of ${minimumFee}` };
+      } else if (isIdle) {
+        refusal = await checkIdle(draft);
+      }
+      if (refusal) refusals.set(draft, refusal);
+      else [remaining, isIdle] = [remaining - cost, false];
+    }
+    return refusals;
+  }
+
+  /** Checks what an open payment could change: the sender's existence, keys and holdings. Each is read once. */
+  #idleCheck(): IdleCheck {
+    const { node, keyring } = this.context;
+    const { account, sender } = keyring;
+    const ownsValidator = cached(({ hex }: Party) => node.ownsValidator(hex));
+    const keysOf = cached(({ hex }: Party) => node.keys(hex));
+    const holdingOf = cached((asset: number) => node.holding(asset, account.hex));
+    return async ({ order, signers }) => {
+      const { address, balance, nonce } = this.account;
+      if (balance === 0n && nonce === 0n && sender.usesOriginalKey && !(await ownsValidator(sender))) {
+        return { reason: 'UnknownSender', detail: `${String(address)} has no coin; fund it, or use a sponsor` };
+      }
+      const payment = singlePayment(order, account.address);
+      if (!payment || (payment.asset === COIN && account.usesOriginalKey)) return undefined;
+      const [{ asset, amount }, { keys, threshold }] = [payment, await keysOf(account)];
+      if (among(signers, keys).length < threshold) {
+        return { reason: 'Unauthorized', detail: `it needs ${threshold} of the keys of ${String(account.address)}` };
+      }
+      try {
+        const held = asset === COIN ? amount : (await holdingOf(asset)).balance;
+        const detail = `it needs ${amount} base units of asset ${asset}, but ${String(account.address)} has ${held}`;
+        return held < amount ? { reason: 'InsufficientBalance', detail } : undefined;
+      } catch (error) {
+        if (!hasReason(error, 'NotFound')) throw error;
+        return { reason: 'UnknownAsset', detail: `no asset has the number ${asset}` };
+      }
+    };
+  }
+}

@@ -1,0 +1,171 @@
+// The intake loop: finds or inserts the record of each call, in groups.
+
+import { abortable, sleep } from '../abort.js';
+import { Address } from '../address.js';
+import { BizraError, messageOf, OutcomeUnknown, PaymentConflict } from '../errors.js';
+import { Backoff, mayRecover, readBudget } from '../retry.js';
+import { blankRecord, Conflict, isParked, isSigned, lookUp, PAGE_SIZE, reopened, versionAt } from '../store/store.js';
+import type { PaymentRecord, SignedRecord } from '../store/store.js';
+import { mapConcurrently } from '../tasks.js';
+import type { Admission } from './admission.js';
+import type { Call } from './calls.js';
+import type { Context } from './context.js';
+import type { Draft } from './keyring.js';
+import { costOf, isSameOrder } from './order.js';
+import type { Refusal } from './request.js';
+import { Resigner } from './resigner.js';
+
+const CONFLICT_PAUSE_MAX_MS = 50;
+const CANCELED = { reason: 'Canceled', detail: 'its ID was canceled before its use' };
+
+export class Intake {
+  readonly #queue: Call[] = [];
+  #running: Promise<void> | undefined;
+  /** How many requests to sign for one insert. */
+  #limit = PAGE_SIZE;
+  #hasTime = readBudget();
+
+  /** `wake` tells delivery that it has work. */
+  constructor(
+    private readonly context: Context,
+    private readonly admission: Admission,
+    private readonly wake: () => void,
+  ) {}
+
+  add(call: Call): void {
+    this.#queue.push(call);
+    this.#running ??= this.#run();
+  }
+
+  async stopped(): Promise<void> {
+    await this.#running;
+  }
+
+  async #run(): Promise<void> {
+    this.#hasTime = readBudget();
+    do {
+      // The calls of one turn of the event loop form a group.
+      await sleep(0);
+      await this.#take(this.#queue.splice(0, PAGE_SIZE));
+    } while (this.#queue.length > 0);
+    this.#running = undefined;
+  }
+
+  async #take(group: Call[]): Promise<void> {
+    const { calls, closed, logger } = this.context;
+    const [calledAt, backoff] = [performance.now(), new Backoff()];
+    const remaining = () => group.filter(({ isOver, nonce }) => !isOver && nonce === undefined);
+    while (remaining().length > 0) {
+      try {
+        await this.#insert(await this.#findNew(remaining()), calledAt);
+        this.#hasTime = readBudget();
+      } catch (error) {
+        if (closed.aborted) return;
+        if (error instanceof Conflict) {
+          await sleep(Math.random() * CONFLICT_PAUSE_MAX_MS);
+          continue;
+        }
+        logger.warn(`cannot accept payments: ${messageOf(error)}`);
+        if (mayRecover(error) && this.#hasTime()) await backoff.pause(undefined, closed).catch(() => undefined);
+        else calls.fail(remaining(), error);
+      }
+    }
+  }
+
+  /** Handles the calls whose ID is known, and returns the first call for each other ID. */
+  async #findNew(group: Call[]): Promise<Call[]> {
+    const { store, keyring, calls } = this.context;
+    const records = await lookUp(store, keyring.account.hex, group.map(({ id }) => id));
+    const [fresh, changes] = [new Map<string, Call>(), new Map<string, PaymentRecord>()];
+    for (const call of group) {
+      const record = records.get(call.id);
+      if (fresh.has(call.id) || changes.has(call.id)) continue;
+      if (record) {
+        const changed = await this.#resume(call, record).catch((error: unknown) => call.end(error as Error));
+        if (changed) changes.set(call.id, changed);
+      } else if (call.intent === 'wait') {
+        calls.fail([call], new BizraError('the store has no payment with this ID'));
+      } else {
+        fresh.set(call.id, call);
+      }
+    }
+    if (changes.size > 0) await store.update([...changes.values()]).finally(this.wake);
+    return [...fresh.values()];
+  }
+
+  /** Passes the call on, or returns a change that the store must hold first. */
+  async #resume(call: Call, record: PaymentRecord): Promise<SignedRecord | undefined> {
+    const [{ id, intent, draft }, [first]] = [call, record.versions];
+    if (first && typeof intent === 'object' && !(draft && isSameOrder(draft.order, first))) {
+      throw new PaymentConflict(id);
+    }
+    if (!record.outcome && isSigned(record)) {
+      if (record.sender !== this.context.keyring.sender.hex) {
+        const sender = String(Address.parse(record.sender));
+        throw new OutcomeUnknown(id, new BizraError(`only a wallet that sends from ${sender} can deliver it`));
+      }
+      if (isParked(record)) return reopened(record);
+      if (intent === 'cancel' && versionAt(record, -1).cancels === undefined) {
+        const canceled = new Resigner(this.context).cancel(record, CANCELED.reason);
+        return abortable(canceled, call.signal).catch((error: unknown) => {
+          throw new OutcomeUnknown(id, error);
+        });
+      }
+    }
+    this.#pass(call, record);
+    return undefined;
+  }
+
+  #pass(call: Call, record: PaymentRecord): void {
+    call.nonce = record.nonce;
+    if (record.outcome) call.end(record);
+    else this.wake();
+  }
+
+  async #insert(fresh: Call[], calledAt: number): Promise<void> {
+    const group = fresh.slice(0, this.#limit);
+    const drafts = group.flatMap(({ draft }) => draft ?? []);
+    const plan = drafts.length > 0 ? await this.admission.plan(drafts, calledAt) : undefined;
+    let nonce = plan?.nonce ?? 0n;
+    const made = await mapConcurrently(group, async (call) => {
+      const { intent, draft } = call;
+      if (call.isOver) return undefined;
+      if (!draft) return this.#refused(call, typeof intent === 'object' && 'reason' in intent ? intent : CANCELED);
+      const refusal = plan?.refusals.get(draft);
+      return refusal ? this.#refused(call, refusal) : this.#signed(call, draft, nonce++);
+    });
+    // The nonces and refusals after a missing record assume that it exists.
+    const count = made.includes(undefined) ? made.indexOf(undefined) : made.length;
+    const records = made.slice(0, count).filter((record) => record !== undefined);
+    if (count === 0 || this.context.closed.aborted) return;
+    try {
+      await this.context.store.insert(records);
+      this.#limit = Math.min(2 * this.#limit, PAGE_SIZE);
+    } catch (error) {
+      if (error instanceof Conflict) this.#limit = Math.ceil(count / 2);
+      throw error;
+    }
+    for (const [index, call] of group.entries()) if (records[index]) this.#pass(call, records[index]);
+  }
+
+  #refused({ id, draft }: Call, outcome: Refusal): PaymentRecord {
+    const { keyring, node } = this.context;
+    const versions = draft ? [{ transaction: keyring.describe(draft, node.chain) }] : [];
+    return { ...blankRecord(id, keyring.account.hex, keyring.sender.hex), versions, outcome };
+  }
+
+  /** If a signer fails, this ends the call and returns nothing. */
+  async #signed(call: Call, draft: Draft, nonce: bigint): Promise<PaymentRecord | undefined> {
+    const { keyring, node, calls, logger } = this.context;
+    const cost = costOf(draft.order, keyring.sender.address, draft.fee ?? node.chain.minimumFee);
+    try {
+      const versions = [{ transaction: await abortable(keyring.sign(draft, node.chain, nonce), call.signal) }];
+      const record = blankRecord(call.id, keyring.account.hex, keyring.sender.hex);
+      return { ...record, nonce, open: true, cost, versions, fixedFee: draft.fee !== undefined };
+    } catch (error) {
+      if (!call.isOver) logger.warn(`cannot sign payment "${call.id}": ${messageOf(error)}`);
+      calls.fail([call], error);
+      return undefined;
+    }
+  }
+}

@@ -1,0 +1,129 @@
+// What every durable store guarantees.
+
+import assert from 'node:assert/strict';
+
+import { FormatError, PaymentConflict } from '@bizra/sdk';
+import { FileJournal, openStore } from '@bizra/sdk/node';
+
+import { abandon, notApplied, until } from '../support/accounts.mjs';
+import { run } from '../support/programs.mjs';
+import { outage } from '../support/server.mjs';
+
+const named = (kind, tests) => Object.entries(tests).map(([name, test]) => [`${kind}: ${name}`, test]);
+
+export function storeTests(network) {
+  return Object.fromEntries([
+    ...named('journal', durableTests(network, (file) => ({ journal: new FileJournal(file('jsonl')) }))),
+    ...named('SQLite', sqlTests(network, (file) => file('db'))),
+  ]);
+}
+
+function durableTests({ url, client, bank, newAccount }, storage) {
+  return {
+    async 'a refusal uses no nonce, and stays final after funding and a restart'() {
+      const { open, file, to, address, received } = await newAccount(50n);
+      const refusals = [
+        ['InsufficientBalance', { to, amount: 100n }],
+        ['FeeTooLow', { to, amount: 1n, fee: 0n }],
+        ['InvalidArgument', { to, amount: 5 }],
+        ...['00'.repeat(32), `02${'00'.repeat(31)}`, 'bizra1x'].map((to) => ['InvalidRecipient', { to, amount: 1n }]),
+      ];
+      for (let start = 0; start < 2; start++) {
+        const wallet = await open(url, storage(file));
+        for (const [index, [reason, request]] of refusals.entries()) {
+          await assert.rejects(wallet.pay({ ...request, id: String(index) }), notApplied(reason));
+        }
+        await assert.rejects(wallet.pay({ to, amount: 1n, id: '0' }), PaymentConflict);
+        await assert.rejects(wallet.pay({ to, amount: 1n, id: '5' }), notApplied('InvalidRecipient'));
+        await bank.pay({ to: address, amount: 1000n });
+        await wallet.pay({ to, amount: 100n, id: 'again' });
+        await wallet.close();
+      }
+      assert.deepEqual([(await client.account(address)).nonce, await received()], [1n, 100n]);
+    },
+
+    async 'two wallets give the same receipt for an ID, and different ones for equal payments'() {
+      const { open, file, to, received } = await newAccount();
+      const wallets = await Promise.all([1, 2].map(() => open(url, storage(file))));
+      const payAll = (wallet, ids) => Promise.all(ids.map((id) => wallet.pay({ to, amount: 2n, id })));
+      const ids = [...'abcdefghij'];
+      const [first, second] = await Promise.all([payAll(wallets[0], ids), payAll(wallets[1], ids.toReversed())]);
+      assert.deepEqual([first, await received()], [second.reverse(), 20n]);
+      await Promise.all(wallets.map((wallet) => wallet.close()));
+    },
+
+    async 'cancel prevents an unused ID and an undelivered payment, but not an applied one'(t) {
+      const { open, file, to, received } = await newAccount();
+      const [node, messages] = [await outage(t, url), []];
+      const wallet = await open(node.url, { ...storage(file), logger: { info: (m) => messages.push(m), warn() {} } });
+      await abandon(t, wallet, { to, amount: 1n, id: 'open' });
+      const canceled = wallet.cancel('open');
+      // Calls are stored in order, so the first cancellation is stored once the second returns.
+      assert.equal((await wallet.cancel('unused')).reason, 'Canceled');
+      await Promise.all([assert.rejects(canceled, { name: 'OutcomeUnknown', message: /closed/ }), wallet.close()]);
+      assert.match(messages.join(), /canceling payment "open"/);
+
+      const restarted = await open(url, storage(file));
+      const receipt = await restarted.pay({ to, amount: 4n, id: 'paid' });
+      const statuses = await Promise.all(['open', 'paid'].map((id) => restarted.cancel(id)));
+      const summary = statuses.map(({ state, nonce, receipt }) => [state, nonce, receipt]);
+      assert.deepEqual(summary, [['NotApplied', 0n, undefined], ['Applied', 1n, receipt]]);
+      for (const id of ['open', 'unused']) {
+        await assert.rejects(restarted.pay({ to, amount: 1n, id }), notApplied('Canceled'));
+      }
+      assert.equal(await received(), 4n);
+      await restarted.close();
+    },
+  };
+}
+
+export function sqlTests(network, locate) {
+  const { url, newAccount } = network;
+  const storage = (file) => ({ store: openStore(locate(file)) });
+  return {
+    ...durableTests(network, storage),
+
+    async 'two processes that get the same IDs pay each once, and agree on the refusals'(t) {
+      const { file, to, received } = await newAccount(3n * 151n);
+      const workers = [1, 2].map(() => run(t, 'worker.mjs', url, file('key'), locate(file), '/dev/null'));
+      for (const { child } of workers) child.stdin.write(`ready ${to} 2\n`);
+      await until(t, () => workers.every(({ lines }) => lines.length > 0));
+      const requests = Array.from({ length: 200 }, (_, id) => `${id} ${to} 2\n`);
+      for (const { child } of workers) child.stdin.end(requests.reverse().join(''));
+      assert.deepEqual(await Promise.all(workers.map(({ exited }) => exited)), [0, 0]);
+      const [first, second] = workers.map(({ lines }) => lines.sort());
+      assert.deepEqual(first, second);
+      const applied = first.filter((line) => line.includes(' Applied '));
+      assert.deepEqual([first.length, applied.length, await received()], [201, 151, 302n]);
+    },
+
+    async 'an idle wallet delivers the payment of a process that has exited without closing its wallet'(t) {
+      const { open, file, to, received } = await newAccount();
+      const [first, second] = [await outage(t, url), await outage(t, url)];
+      const wallet = await open(first.url, storage(file));
+      assert.equal(await run(t, 'quitter.mjs', second.url, file('key'), locate(file), to).exited, 0);
+      first.isDown = false;
+      await until(t, async () => (await wallet.status('abandoned')).state === 'Applied');
+      assert.equal(await received(), 5n);
+      await wallet.close();
+    },
+
+    async 'an ID that the store cannot hold fails alone'() {
+      const { open, file, to, received } = await newAccount();
+      const wallet = await open(url, storage(file));
+      const pay = (id) => wallet.pay({ to, amount: 1n, id });
+      const bad = ['', 'a\0', '\ud800', 'é'.repeat(513)].map((id) => assert.rejects(pay(id), FormatError));
+      await Promise.all([...bad, ...['é'.repeat(512), '\'"\\\n😀', '1', '01', 'null'].map(pay)]);
+      assert.equal(await received(), 5n);
+      await wallet.close();
+    },
+
+    async 'a store refuses another chain'() {
+      const { open, file } = await newAccount();
+      await (await open(url, storage(file))).close();
+      const { store } = storage(file);
+      await assert.rejects(store.acquire('other/00'), { name: 'StoreError', message: /belongs to chain devnet\// });
+      await store.release();
+    },
+  };
+}
