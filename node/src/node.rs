@@ -251,6 +251,7 @@ impl Node {
         network.open_relay(relay_endpoint(pool.clone(), volume.state(), stopping.clone()));
         let (finality, origin, spans) = (pool.clone(), pool.clone(), traces.clone());
         let (event_writer, event_log) = event_store::open(database.clone(), Arc::new(blocks.clone()))?;
+        let event_log = event_log.with_lineage(event_store::Lineage::new(genesis.hash, restarts.branches()));
         let pruner = Pruner::start(retention, data_dir.clone(), pruning_failures).map_err(ConsensusError::from)?;
         let consensus = Consensus::start(ConsensusSetup {
             genesis: Arc::clone(&genesis),

@@ -1,24 +1,23 @@
 //! gRPC: the Events service.
+//!
+//! Cursors and the filters by account and asset are metadata, because Rust programs build `SubscribeRequest` with
+//! struct literals, which a new field would break.
 
 use std::pin::Pin;
 
+use bizra_client::event_metadata::{ACCOUNTS, AFTER, ASSETS, COMMON_HEIGHT, CURSORS, FROM, HEARTBEAT, LINEAGE};
 use bizra_proto::v1;
 use bizra_proto::v1::events_server::Events;
 use bizra_simplex::types::Digest;
 use futures::{Stream, StreamExt as _, stream};
+use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
 
 use super::Gateway;
 use super::events::HEARTBEAT_INTERVAL;
 use super::grpc::fixed;
 use super::metrics::OpenSubscription;
-use crate::event_store::{Event, EventError, EventFilter, Position, Subscription, SubscriptionRequest};
-
-/// Metadata key with which a subscriber opts in to heartbeats. Older subscribers would mistake them for events.
-const HEARTBEAT: &str = "bizra-heartbeat";
-
-/// Response metadata with the position at which a subscription begins, if the request has none.
-const FROM: &str = "bizra-from";
+use crate::event_store::{Cursor, Event, EventError, Filter, Position, Subscription, SubscriptionRequest};
 
 pub(super) struct EventsService {
     pub(super) gateway: Gateway,
@@ -33,14 +32,29 @@ impl Events for EventsService {
         &self,
         request: Request<v1::SubscribeRequest>,
     ) -> Result<Response<Self::SubscribeStream>, Status> {
-        let beats = request.metadata().contains_key(HEARTBEAT);
+        let has = |key: &str| request.metadata().contains_key(key);
+        // Both are opt-in, because other subscribers would mistake a heartbeat for an event.
+        let (beats, cursors) = (has(HEARTBEAT), has(CURSORS));
+        let has_start = request.get_ref().from.is_some() || has(AFTER);
         let call = self.gateway.metrics.call("Subscribe");
-        let (subscription, from) = call.answer(self.subscription(request).await)?.into_inner();
-        let heartbeat = move || beats.then(|| vec![v1::Event::default()]);
+        let subscription = call.answer(self.subscription(request).await)?.into_inner();
+        let metadata = [
+            (FROM, (!has_start).then(|| Position { height: subscription.first_height(), index: 0 }.to_string())),
+            (AFTER, subscription.cursor().map(Cursor::to_string)),
+            (LINEAGE, Some(self.gateway.events.lineage().to_string())),
+        ];
+        let heartbeat = move |pause: Pause, cursor: Option<&Cursor>| {
+            if cursors {
+                return Some(cursor.map(progress).unwrap_or_default());
+            }
+            (beats && pause == Pause::Idle).then(v1::Event::default)
+        };
         let events = messages(subscription, self.gateway.metrics.open_subscription(), heartbeat);
         let mut response = Response::<Self::SubscribeStream>::new(Box::pin(events));
-        if let Some(from) = from.and_then(|from| from.to_string().parse().ok()) {
-            response.metadata_mut().insert(FROM, from);
+        for (key, value) in metadata {
+            if let Some(value) = value.and_then(|value| value.parse().ok()) {
+                response.metadata_mut().insert(key, value);
+            }
         }
         Ok(response)
     }
@@ -49,53 +63,74 @@ impl Events for EventsService {
         let call = self.gateway.metrics.call("Blocks");
         let subscription = call.answer(self.whole_blocks(request).await)?.into_inner();
         let blocks = self.gateway.blocks.clone();
-        let heartbeat = move || {
+        let heartbeat = move |pause: Pause, _: Option<&Cursor>| {
             let height = blocks.finalized().0;
-            Some(vec![v1::BlockPart { part: Some(v1::block_part::Part::IdleAt(height.0)) }])
+            (pause == Pause::Idle).then_some(v1::BlockPart { part: Some(v1::block_part::Part::IdleAt(height.0)) })
         };
         Ok(Response::new(Box::pin(messages(subscription, self.gateway.metrics.open_subscription(), heartbeat))))
     }
 }
 
-/// Streams the subscription's messages, and the result of `heartbeat` whenever the subscription is idle.
+/// A heartbeat that carries a cursor.
+fn progress(cursor: &Cursor) -> v1::Event {
+    let Position { height, index } = cursor.position;
+    let block_hash = cursor.block.map(|block| block.0.to_vec()).unwrap_or_default();
+    v1::Event { height, index, block_hash, ..v1::Event::default() }
+}
+
+/// Why a subscription has no message.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pause {
+    Idle,
+    End,
+}
+
+/// Streams the subscription's messages, and the result of `heartbeat` whenever it has none.
 fn messages<T: Send + 'static>(
     subscription: Subscription<Vec<T>>,
     open: OpenSubscription,
-    heartbeat: impl Fn() -> Option<Vec<T>> + Send + 'static,
+    heartbeat: impl Fn(Pause, Option<&Cursor>) -> Option<T> + Send + 'static,
 ) -> impl Stream<Item = Result<T, Status>> + Send {
-    let parts = stream::unfold((subscription, open, heartbeat), |(mut subscription, open, heartbeat)| async {
-        let part = loop {
-            match tokio::time::timeout(HEARTBEAT_INTERVAL, subscription.next()).await {
-                Ok(None) => return None,
-                Ok(Some(Ok(messages))) => break messages.into_iter().map(Ok).collect(),
-                Ok(Some(Err(error))) => break vec![Err(Status::from(error))],
-                Err(_) => {
-                    if let Some(messages) = heartbeat() {
-                        break messages.into_iter().map(Ok).collect();
-                    }
-                }
-            }
+    let parts = stream::unfold(Some((subscription, open, heartbeat)), |state| async {
+        let (mut subscription, open, heartbeat) = state?;
+        let next = tokio::time::timeout(HEARTBEAT_INTERVAL, subscription.next()).await;
+        let beat = |pause| heartbeat(pause, subscription.cursor()).into_iter().map(Ok).collect();
+        let (part, continues): (Vec<Result<T, Status>>, bool) = match next {
+            Ok(Some(Ok(messages))) => (messages.into_iter().map(Ok).collect(), true),
+            Ok(Some(Err(error))) => (vec![Err(Status::from(error))], false),
+            Ok(None) => (beat(Pause::End), false),
+            Err(_) => (beat(Pause::Idle), true),
         };
-        Some((stream::iter::<Vec<Result<T, Status>>>(part), (subscription, open, heartbeat)))
+        Some((stream::iter(part), continues.then_some((subscription, open, heartbeat))))
     });
     parts.flatten()
 }
 
+/// Returns all values of a key, joined by commas. A value that is not text is empty, which no parser accepts.
+fn text(metadata: &MetadataMap, key: &str) -> Option<String> {
+    let values: Vec<&str> = metadata.get_all(key).iter().map(|value| value.to_str().unwrap_or_default()).collect();
+    (!values.is_empty()).then(|| values.join(","))
+}
+
 impl EventsService {
-    /// Returns the subscription and, if the request has no position, the position of its first event.
     async fn subscription(
         &self,
         request: Request<v1::SubscribeRequest>,
-    ) -> Result<(Subscription<Vec<v1::Event>>, Option<Position>), Status> {
+    ) -> Result<Subscription<Vec<v1::Event>>, Status> {
         self.gateway.reach_requested(request.metadata()).await?;
+        let cursors = request.metadata().contains_key(CURSORS);
+        let [cursor, accounts, assets] = [AFTER, ACCOUNTS, ASSETS].map(|key| text(request.metadata(), key));
         let v1::SubscribeRequest { from, after, types, history_only } = request.into_inner();
-        let filter = EventFilter::from_names(types.iter().map(String::as_str)).map_err(Status::invalid_argument)?;
+        let filter = Filter::parse(types.iter().map(String::as_str), accounts.as_deref(), assets.as_deref())
+            .map_err(Status::invalid_argument)?;
         let from = from.map(|v1::EventPosition { height, index }| Position { height, index });
-        let next = if from.is_none() { Some(self.gateway.events.end().await?.0) } else { None };
-        let request =
-            SubscriptionRequest { from: from.or(next), after: after && from.is_some(), filter, follow: !history_only };
+        let after = match cursor {
+            Some(text) => Some(text.parse::<Cursor>().map_err(|error| Status::invalid_argument(error.to_string()))?),
+            None => from.filter(|_| after).map(Cursor::from),
+        };
+        let request = SubscriptionRequest { from, after, filter, cursors, follow: !history_only };
         let form = |events: Vec<Event>| events.into_iter().map(v1::Event::from).collect();
-        Ok((self.gateway.events.subscribe(request, form).await?, next))
+        Ok(self.gateway.events.subscribe(request, form).await?)
     }
 
     async fn whole_blocks(
@@ -113,8 +148,15 @@ impl From<EventError> for Status {
     fn from(error: EventError) -> Self {
         let message = error.to_string();
         match error {
-            EventError::Pruned { .. } | EventError::Future { .. } | EventError::NoSuchIndex { .. } => {
-                Self::out_of_range(message)
+            EventError::Pruned { .. }
+            | EventError::Future { .. }
+            | EventError::MissingRestart { .. }
+            | EventError::NoSuchIndex { .. } => Self::out_of_range(message),
+            // Not ABORTED, which clients retry.
+            EventError::HistoryChanged { common_height, .. } => {
+                let mut status = Self::failed_precondition(message);
+                status.metadata_mut().insert(COMMON_HEIGHT, common_height.into());
+                status
             }
             EventError::OtherChain { .. } => Self::aborted(message),
             EventError::Slow(_) => Self::resource_exhausted(message),

@@ -2,8 +2,11 @@
 //!
 //! An event's ID is its position, so a client that reconnects with `Last-Event-ID`, as browsers do automatically,
 //! resumes after that event. A stream without a start position opens with the ID of the last existing event, so that it
-//! can be resumed before it has delivered any. An idle stream sends a comment every [`HEARTBEAT_INTERVAL`]. An error after the stream has
-//! started is sent as a final event named `error`.
+//! can be resumed before it has delivered any. An idle stream sends a comment every [`HEARTBEAT_INTERVAL`]. An error
+//! after the stream has started is sent as a final event named `error`.
+//!
+//! With `cursors=true`, IDs are cursors, and the stream also sends one when it opens, is idle, and ends. This is opt-in
+//! because other clients parse IDs as positions.
 
 use std::fmt::Write as _;
 
@@ -21,7 +24,7 @@ use utoipa::IntoParams;
 use super::Gateway;
 use super::events::{HEARTBEAT_INTERVAL, event_json};
 use super::problem::Problem;
-use crate::event_store::{Event, EventError, EventFilter, Position, Subscription, SubscriptionRequest};
+use crate::event_store::{Cursor, Event, EventError, Filter, Lineage, Position, Subscription, SubscriptionRequest};
 
 /// How long a client should wait before reconnecting.
 const RETRY_MILLISECONDS: u32 = 1_000;
@@ -38,8 +41,18 @@ pub(super) struct EventsQuery {
     /// Position of the first event, `HEIGHT:INDEX`. Defaults to the next new event.
     #[param(pattern = "^[0-9]{1,19}:[0-9]{1,9}$")]
     from: Option<String>,
+    /// Cursor to resume after. It takes precedence over `from`, and `last-event-id` over both.
+    #[param(pattern = "^[0-9]{1,19}:[0-9]{1,9}(:[0-9a-f]{64}(:0-[0-9a-f]{8}([.][0-9]{1,19}-[0-9a-f]{8})*)?)?$")]
+    after: Option<String>,
+    /// Whether IDs are cursors, which detect a changed history and advance with heartbeats, instead of positions.
+    #[serde(default)]
+    cursors: bool,
     /// Comma-separated event types to include.
     types: Option<String>,
+    /// Include only events that name one of these comma-separated addresses, at most 100.
+    accounts: Option<String>,
+    /// Include only events of these comma-separated asset numbers, at most 100. The coin is 0.
+    assets: Option<String>,
     /// Whether to wait for new events at the head of the chain.
     #[serde(default = "follow")]
     follow: bool,
@@ -49,12 +62,29 @@ fn follow() -> bool {
     true
 }
 
+/// The form of a stream's IDs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ids {
+    Positions,
+    Cursors,
+}
+
+impl Ids {
+    fn line(self, cursor: Option<&Cursor>) -> String {
+        match (self, cursor) {
+            (_, None) => String::new(),
+            (Self::Positions, Some(cursor)) => format!("id: {}\n", cursor.position),
+            (Self::Cursors, Some(cursor)) => format!("id: {cursor}\n"),
+        }
+    }
+}
+
 /// Stream finalized events as server-sent events.
 #[utoipa::path(
     get,
     path = "/v1/events",
-    params(EventsQuery, ("last-event-id" = Option<String>, Header, description = "Resume after this event", pattern = "^[0-9]{1,19}:[0-9]{1,9}$")),
-    responses((status = 200, description = "Events, each with its cursor as id", body = String, content_type = "text/event-stream"), Problem),
+    params(EventsQuery, ("last-event-id" = Option<String>, Header, description = "Resume after this position or cursor", pattern = "^[0-9]{1,19}:[0-9]{1,9}(:[0-9a-f]{64}(:0-[0-9a-f]{8}([.][0-9]{1,19}-[0-9a-f]{8})*)?)?$")),
+    responses((status = 200, description = "Events, each with its position or cursor as id", body = String, content_type = "text/event-stream"), Problem),
 )]
 pub(super) async fn events(
     State(gateway): State<Gateway>,
@@ -64,15 +94,19 @@ pub(super) async fn events(
     let result = subscribe(&gateway, &headers, query).await;
     let outcome = result.as_ref().map_or_else(Problem::reason, |_| "Ok");
     gateway.metrics.count("http", "Events", outcome);
-    let (subscription, last) = result?;
+    let (subscription, ids) = result?;
     let open = gateway.metrics.open_subscription();
-    let id = last.map(|last| format!("id: {last}\n")).unwrap_or_default();
+    let id = ids.line(subscription.cursor());
     let beginning = Bytes::from(format!("retry: {RETRY_MILLISECONDS}\n{id}\n"));
     let beginning = stream::iter([Ok::<_, std::convert::Infallible>(beginning)]);
-    let parts = stream::unfold(Some((subscription, open)), |state| async {
+    let parts = stream::unfold(Some((subscription, open)), move |state| async move {
         let (mut subscription, open) = state?;
         let (text, state) = match tokio::time::timeout(HEARTBEAT_INTERVAL, subscription.next()).await {
-            Err(_) => (": heartbeat\n\n".to_owned(), Some((subscription, open))),
+            Err(_) => {
+                let id = ids.line(subscription.cursor().filter(|_| ids == Ids::Cursors));
+                (format!(": heartbeat\n{id}\n"), Some((subscription, open)))
+            }
+            Ok(None) if ids == Ids::Cursors => (format!(": end\n{}\n", ids.line(subscription.cursor())), None),
             Ok(None) => return None,
             Ok(Some(Ok(text))) => (text, Some((subscription, open))),
             Ok(Some(Err(error))) => (error_event(error), None),
@@ -83,36 +117,33 @@ pub(super) async fn events(
     Ok((headers, Body::from_stream(futures::StreamExt::chain(beginning, parts))).into_response())
 }
 
-/// Returns the subscription and, if the client gave no position, the position of the event before it.
 async fn subscribe(
     gateway: &Gateway,
     headers: &HeaderMap,
     query: Result<Query<EventsQuery>, QueryRejection>,
-) -> Result<(Subscription<String>, Option<Position>), Problem> {
+) -> Result<(Subscription<String>, Ids), Problem> {
     let Query(query) = query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
     let position = |text: &str| text.parse::<Position>().map_err(|error| Problem::bad_request(error.to_string()));
-    let first = query.from.as_deref().map(position).transpose()?;
-    let (from, after) = match headers.get(LAST_EVENT_ID) {
-        Some(id) => (Some(position(id.to_str().unwrap_or_default())?), true),
-        None => (first, false),
-    };
-    let names = query.types.iter().flat_map(|types| types.split(','));
-    let filter = EventFilter::from_names(names).map_err(Problem::bad_request)?;
-    let (from, last) = match from {
-        Some(from) => (from, None),
-        None => gateway.events.end().await?,
-    };
-    let request = SubscriptionRequest { from: Some(from), after, filter, follow: query.follow };
-    Ok((gateway.events.subscribe(request, part).await?, last))
+    let cursor = |text: &str| text.parse::<Cursor>().map_err(|error| Problem::bad_request(error.to_string()));
+    let from = query.from.as_deref().map(position).transpose()?;
+    let last_id = headers.get(LAST_EVENT_ID).map(|id| cursor(id.to_str().unwrap_or_default())).transpose()?;
+    let after = last_id.or(query.after.as_deref().map(cursor).transpose()?);
+    let types = query.types.iter().flat_map(|types| types.split(','));
+    let filter =
+        Filter::parse(types, query.accounts.as_deref(), query.assets.as_deref()).map_err(Problem::bad_request)?;
+    let cursors = query.cursors || (from.is_none() && after.is_none());
+    let request = SubscriptionRequest { from, after, filter, cursors, follow: query.follow };
+    let (ids, lineage) = (if query.cursors { Ids::Cursors } else { Ids::Positions }, gateway.events.lineage().clone());
+    Ok((gateway.events.subscribe(request, move |events| part(events, ids, &lineage)).await?, ids))
 }
 
-fn part(events: Vec<Event>) -> String {
+fn part(events: Vec<Event>, ids: Ids, lineage: &Lineage) -> String {
     let mut text = String::new();
     for event in events {
-        let position = event.position;
+        let id = ids.line(Some(&lineage.cursor(&event)));
         let event = v1::Event::from(event);
         // Writing to a string cannot fail.
-        let _ = write!(text, "id: {position}\nevent: {}\ndata: {}\n\n", event.r#type, event_json(&event));
+        let _ = write!(text, "{id}event: {}\ndata: {}\n\n", event.r#type, event_json(&event));
     }
     // The text stays in memory until the subscriber reads it.
     text.shrink_to_fit();
@@ -129,7 +160,10 @@ impl From<EventError> for Problem {
     fn from(error: EventError) -> Self {
         let (status, reason) = match error {
             EventError::Pruned { .. } => (StatusCode::GONE, "Pruned"),
-            EventError::Future { .. } => (StatusCode::NOT_FOUND, "FutureHeight"),
+            EventError::HistoryChanged { common_height, .. } => {
+                return Self::history_changed(common_height, error.to_string());
+            }
+            EventError::Future { .. } | EventError::MissingRestart { .. } => (StatusCode::NOT_FOUND, "FutureHeight"),
             EventError::NoSuchIndex { .. } => (StatusCode::NOT_FOUND, "NoSuchIndex"),
             EventError::OtherChain { .. } => (StatusCode::CONFLICT, "OtherChain"),
             EventError::Slow(_) => (StatusCode::REQUEST_TIMEOUT, "SlowSubscriber"),

@@ -28,16 +28,24 @@ pub(super) struct Problem {
     detail: String,
     /// Whether the same request may succeed if retried shortly.
     retry: bool,
+    /// For `HistoryChanged`: the last height that the chain is known to share with the cursor's history.
+    #[serde(rename = "commonHeight", skip_serializing_if = "Option::is_none")]
+    common_height: Option<u64>,
 }
 
 impl Problem {
     pub(super) fn new(status: StatusCode, reason: &'static str, detail: impl Into<String>) -> Self {
         let retry = matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE);
-        Self { kind: "about:blank", title: reason, status: status.as_u16(), detail: detail.into(), retry }
+        let (status, detail) = (status.as_u16(), detail.into());
+        Self { kind: "about:blank", title: reason, status, detail, retry, common_height: None }
     }
 
     pub(super) fn bad_request(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "BadRequest", detail)
+    }
+
+    pub(super) fn history_changed(common_height: u64, detail: String) -> Self {
+        Self { common_height: Some(common_height), ..Self::new(StatusCode::CONFLICT, "HistoryChanged", detail) }
     }
 
     /// Begins the explanation with a likely cause.

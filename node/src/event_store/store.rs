@@ -9,6 +9,7 @@ use bizra_proto::v1;
 use bizra_simplex::types::{Digest, Height};
 use tokio::sync::{Semaphore, watch};
 
+use super::cursor::{Cursor, Lineage};
 use super::subscription::{Events, Start, Subscription, SubscriptionRequest};
 use super::whole::WholeBlocks;
 use crate::background::Background;
@@ -60,6 +61,24 @@ pub enum EventError {
         /// Digest of its parent on this node.
         found: Digest,
     },
+    /// The cursor's block is not part of this chain.
+    #[error(
+        "the history has changed: the cursor's block {height} is not on this chain, which was restored or is another \
+         chain; the last block known to be shared is {common_height}, so undo the events above it and read from {}:0",
+        common_height.saturating_add(1)
+    )]
+    HistoryChanged {
+        /// The cursor's height.
+        height: u64,
+        /// The last height that both histories are known to share.
+        common_height: u64,
+    },
+    /// The cursor comes from a node that has applied a later chain restart.
+    #[error("this node has not applied the chain restart after block {height}; retry later, or use another node")]
+    MissingRestart {
+        /// The last height before that restart.
+        height: u64,
+    },
     /// The subscriber did not read for too long.
     #[error("the subscriber did not read for {0} seconds; subscribe again after the last event received")]
     Slow(u64),
@@ -93,6 +112,7 @@ pub struct EventLog {
     reads: Arc<Semaphore>,
     old_reads: Arc<Semaphore>,
     background: Background,
+    lineage: Lineage,
 }
 
 /// Opens the event log. The ledger must already have been opened on this database.
@@ -103,7 +123,8 @@ pub fn open(database: Database, blocks: Arc<dyn BlockReader>) -> Result<(EventWr
     let (reads, old_reads) = (Arc::new(reads), Arc::new(old_reads));
     let background = Background::start("old-events", READS_AT_ONCE_MAX);
     let background = background.map_err(|error| StorageError::Failed(format!("cannot start a thread: {error}")))?;
-    let log = EventLog { database, ledger, blocks, head, reads, old_reads, background };
+    let lineage = Lineage::new(Digest::default(), []);
+    let log = EventLog { database, ledger, blocks, head, reads, old_reads, background, lineage };
     Ok((EventWriter { head: sender }, log))
 }
 
@@ -127,6 +148,17 @@ pub fn stored_record(database: &Database, height: u64) -> Result<Option<Vec<u8>>
 }
 
 impl EventLog {
+    /// Sets the genesis and the restarts that cursors name.
+    #[must_use]
+    pub fn with_lineage(self, lineage: Lineage) -> Self {
+        Self { lineage, ..self }
+    }
+
+    /// The genesis and the restarts of this chain.
+    pub fn lineage(&self) -> &Lineage {
+        &self.lineage
+    }
+
     /// Height of the last block with readable events. This is the last executed block, so a client that has seen a
     /// receipt can read its events. [`EventWriter::applied`] only wakes waiting readers, slightly later.
     pub fn head(&self) -> Result<u64, StorageError> {
@@ -267,25 +299,30 @@ impl EventLog {
     pub async fn subscribe<T: Send + 'static>(
         &self,
         request: SubscriptionRequest,
-        form: fn(Vec<Event>) -> T,
+        form: impl Fn(Vec<Event>) -> T + Send + 'static,
     ) -> Result<Subscription<T>, EventError> {
-        let SubscriptionRequest { from, after, filter, follow } = request;
-        let height = from.map_or(u64::MAX, |from| from.height);
-        let start = self.read(height, move |log| log.start(from, after)).await??;
-        Ok(Subscription::start(self.clone(), Events::new(start, filter, form), follow))
+        let SubscriptionRequest { from, after, filter, follow, cursors } = request;
+        let from = after.as_ref().map(|after| after.position).or(from);
+        let resolve = move |log: &Self| {
+            if let Some(after) = &after {
+                log.lineage.check(after, |height| Ok(log.stored(height)?.0.hash))?;
+            }
+            let start = log.start(from, after.is_some())?;
+            Ok::<_, EventError>((start, cursors.then(|| log.cursor_before(start)).flatten()))
+        };
+        let (start, cursor) = self.read(from.map_or(u64::MAX, |from| from.height), resolve).await??;
+        Ok(Subscription::start(self.clone(), Events::new(start, cursor, filter, Box::new(form)), follow))
     }
 
-    /// Returns the position of the next new event, and that of the event before it if this node has it. Before the
-    /// first block, that is 0:0.
-    pub async fn end(&self) -> Result<(Position, Option<Position>), EventError> {
-        let find = |log: &Self| {
-            let height = log.head()?;
-            let index =
-                if height == 0 { Some(0) } else { log.count(height).ok().and_then(|count| count.checked_sub(1)) };
-            let last = index.and_then(|index| Some(Position { height, index: index.try_into().ok()? }));
-            Ok((Position { height: height + 1, index: 0 }, last))
+    /// The cursor of the event before `start`, if this node has it. Before the first block, that is 0:0.
+    fn cursor_before(&self, Start { height, skip }: Start) -> Option<Cursor> {
+        let (height, count): (u64, u32) = match (height, skip) {
+            (..=1, 0) => return Some(Position { height: 0, index: 0 }.into()),
+            (_, 0) => (height - 1, self.count(height - 1).ok()?.try_into().ok()?),
+            _ => (height, skip),
         };
-        self.read(u64::MAX, find).await?
+        let position = Position { height, index: count.checked_sub(1)? };
+        Some(Cursor { position, block: Some(self.hash(height).ok()??), lineage: Some(self.lineage.clone()) })
     }
 
     /// Streams whole blocks from a height. `parent` is the digest of the preceding block, if the reader knows it.

@@ -8,9 +8,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use bizra_ledger::events::{BlockEvents, Event, EventFilter, Position};
+use bizra_ledger::events::{BlockEvents, Event, Position};
 use tokio::sync::mpsc;
 
+use super::cursor::Cursor;
+use super::filter::Filter;
 use super::store::{EventError, EventLog};
 
 /// Maximum events per part, about 60 KiB as JSON.
@@ -23,14 +25,16 @@ pub(super) const BLOCKS_PER_READ_MAX: u32 = 64;
 const STALL_TIME_MAX: Duration = Duration::from_mins(1);
 
 /// The parameters of a subscription.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SubscriptionRequest {
     /// The start position. The default is the position after the last block.
     pub from: Option<Position>,
-    /// Start after `from`, because the subscriber has already read that event.
-    pub after: bool,
-    /// The kinds of events.
-    pub filter: EventFilter,
+    /// The last event that the subscriber has passed. It takes precedence over `from`.
+    pub after: Option<Cursor>,
+    /// The events to deliver.
+    pub filter: Filter,
+    /// Provide a cursor even before the first event, which can cost a read of the preceding block.
+    pub cursors: bool,
     /// Continue with new events instead of ending at the current last block.
     pub follow: bool,
 }
@@ -44,7 +48,15 @@ pub(super) struct Start {
 
 /// An open subscription. Dropping it ends it.
 pub struct Subscription<T> {
-    parts: mpsc::Receiver<Result<T, EventError>>,
+    reads: mpsc::Receiver<Result<Read<T>, EventError>>,
+    first_height: u64,
+    cursor: Option<Cursor>,
+}
+
+/// The result of one read. The cursor travels with the part, so that it cannot overtake undelivered events.
+struct Read<T> {
+    part: Option<T>,
+    cursor: Option<Cursor>,
 }
 
 /// The data that a subscription reads, with its current position.
@@ -60,13 +72,19 @@ pub(super) trait Source: Send + 'static {
         self.height() > head
     }
 
+    /// The last event that was returned or filtered out, if the source reads events.
+    fn cursor(&self) -> Option<Cursor> {
+        None
+    }
+
     /// Reads the next part, up to `head`. To keep each read short, it may return before it has found one.
     fn read(&mut self, log: &EventLog, head: u64) -> Result<Option<Self::Part>, EventError>;
 }
 
 impl<T: Send + 'static> Subscription<T> {
     pub(super) fn start(log: EventLog, source: impl Source<Part = T>, follow: bool) -> Self {
-        let (sender, parts) = mpsc::channel(1);
+        let (sender, reads) = mpsc::channel(1);
+        let (first_height, cursor) = (source.height(), source.cursor());
         tokio::spawn(async move {
             if let Err(error) = serve(log, source, follow, &sender).await {
                 if let EventError::Storage(error) = &error {
@@ -76,12 +94,32 @@ impl<T: Send + 'static> Subscription<T> {
                 let _ = sender.send_timeout(Err(error), STALL_TIME_MAX).await;
             }
         });
-        Self { parts }
+        Self { reads, first_height, cursor }
     }
 
     /// The next events, in order, or `None` at the end. An error ends the subscription.
     pub async fn next(&mut self) -> Option<Result<T, EventError>> {
-        self.parts.recv().await
+        loop {
+            match self.reads.recv().await? {
+                Ok(Read { part, cursor }) => {
+                    self.cursor = cursor;
+                    if let Some(part) = part {
+                        return Some(Ok(part));
+                    }
+                }
+                Err(error) => return Some(Err(error)),
+            }
+        }
+    }
+
+    /// The height at which the subscription began.
+    pub fn first_height(&self) -> u64 {
+        self.first_height
+    }
+
+    /// The cursor that resumes with the events that [`Self::next`] has not returned. It advances while that call waits.
+    pub fn cursor(&self) -> Option<&Cursor> {
+        self.cursor.as_ref()
     }
 }
 
@@ -93,14 +131,20 @@ pub(super) struct Events<T> {
     block: Option<BlockEvents>,
     /// Events that were read but did not fit into a part.
     unsent: VecDeque<Event>,
-    filter: EventFilter,
-    /// Converts events to the subscriber's format on the reading thread.
-    form: fn(Vec<Event>) -> T,
+    /// The last event that was read, whether or not it is wanted.
+    scanned: Option<Cursor>,
+    /// Equal to `scanned`, except that it stays before the unsent events.
+    cursor: Option<Cursor>,
+    filter: Filter,
+    form: Form<T>,
 }
 
+/// Converts events to the subscriber's format on the reading thread.
+type Form<T> = Box<dyn Fn(Vec<Event>) -> T + Send>;
+
 impl<T> Events<T> {
-    pub(super) fn new(start: Start, filter: EventFilter, form: fn(Vec<Event>) -> T) -> Self {
-        Self { height: start.height, skip: start.skip, block: None, unsent: VecDeque::new(), filter, form }
+    pub(super) fn new(Start { height, skip }: Start, cursor: Option<Cursor>, filter: Filter, form: Form<T>) -> Self {
+        Self { height, skip, block: None, unsent: VecDeque::new(), scanned: cursor.clone(), cursor, filter, form }
     }
 }
 
@@ -115,6 +159,10 @@ impl<T: Send + 'static> Source for Events<T> {
         self.height > head && self.unsent.is_empty()
     }
 
+    fn cursor(&self) -> Option<Cursor> {
+        self.cursor.clone()
+    }
+
     fn read(&mut self, log: &EventLog, head: u64) -> Result<Option<T>, EventError> {
         let mut blocks = 0;
         while self.height <= head && blocks < BLOCKS_PER_READ_MAX && self.unsent.len() < EVENTS_PER_PART {
@@ -122,9 +170,12 @@ impl<T: Send + 'static> Source for Events<T> {
                 Some(block) => block,
                 None => log.block(self.height)?,
             };
-            if let Some(part) = log.part(&mut block)? {
-                let wanted = |event: &Event| event.position.index >= self.skip && self.filter.wants(event.data.kind());
-                self.unsent.extend(part.into_iter().filter(wanted));
+            if let Some(mut part) = log.part(&mut block)? {
+                part.retain(|event| event.position.index >= self.skip);
+                if let Some(last) = part.last() {
+                    self.scanned = Some(log.lineage().cursor(last));
+                }
+                self.unsent.extend(part.into_iter().filter(|event| self.filter.wants(&event.data)));
                 self.block = Some(block);
             } else {
                 blocks += 1;
@@ -135,6 +186,10 @@ impl<T: Send + 'static> Source for Events<T> {
         if self.unsent.capacity() > 2 * self.unsent.len() {
             self.unsent.shrink_to_fit();
         }
+        self.cursor = match events.last() {
+            Some(last) if !self.unsent.is_empty() => Some(log.lineage().cursor(last)),
+            _ => self.scanned.clone(),
+        };
         Ok((!events.is_empty()).then(|| (self.form)(events)))
     }
 }
@@ -143,7 +198,7 @@ async fn serve<S: Source>(
     log: EventLog,
     mut source: S,
     follow: bool,
-    sender: &mpsc::Sender<Result<S::Part, EventError>>,
+    sender: &mpsc::Sender<Result<Read<S::Part>, EventError>>,
 ) -> Result<(), EventError> {
     let mut head_updates = log.head.clone();
     // Without `follow`, the subscription ends at the current head.
@@ -162,9 +217,7 @@ async fn serve<S: Source>(
                 () = sender.closed() => return Ok(()),
             };
             source = read.0;
-            if let Some(part) = read.1? {
-                room.send(Ok(part));
-            }
+            room.send(Ok(Read { part: read.1?, cursor: source.cursor() }));
         }
         if !follow {
             return Ok(());

@@ -21,11 +21,11 @@ use crate::golden::assert_golden;
 use crate::state::{BlockOutcome, Effect, Failure, Moment, Receipt, Skip, Skipped, prune_ledger};
 use crate::storage::Database;
 
-fn log(chain: &TestChain) -> (EventWriter, EventLog) {
+pub(super) fn log(chain: &TestChain) -> (EventWriter, EventLog) {
     open(chain.database.clone(), Arc::new(chain.blocks.clone())).unwrap()
 }
 
-fn all(chain: &TestChain) -> Vec<Event> {
+pub(super) fn all(chain: &TestChain) -> Vec<Event> {
     let (_writer, log) = log(chain);
     (1..=chain.height()).flat_map(|height| log.events_of(height).unwrap()).collect()
 }
@@ -297,7 +297,7 @@ async fn whole_blocks_yield_the_same_events_and_tampering_is_detected() {
     assert!(refusal(GENESIS_HASH, known, &changed).is_some());
 }
 
-async fn collect(log: &EventLog, request: SubscriptionRequest) -> Result<Vec<Event>, EventError> {
+pub(super) async fn collect(log: &EventLog, request: SubscriptionRequest) -> Result<Vec<Event>, EventError> {
     let mut subscription = log.subscribe(request, |events| events).await?;
     let mut events = Vec::new();
     while let Some(part) = subscription.next().await {
@@ -306,7 +306,7 @@ async fn collect(log: &EventLog, request: SubscriptionRequest) -> Result<Vec<Eve
     Ok(events)
 }
 
-fn from(height: u64, index: u32) -> SubscriptionRequest {
+pub(super) fn from(height: u64, index: u32) -> SubscriptionRequest {
     SubscriptionRequest { from: Some(Position { height, index }), ..SubscriptionRequest::default() }
 }
 
@@ -320,12 +320,13 @@ async fn a_subscription_from_any_position_has_every_later_event_once_and_in_orde
     for start in (0..events.len()).step_by(17) {
         let Position { height, index } = events[start].position;
         assert!(collect(&log, from(height, index)).await.unwrap() == events[start..]);
-        let after = SubscriptionRequest { after: true, ..from(height, index) };
+        let after = SubscriptionRequest { after: Some(events[start].position.into()), ..from(1, 0) };
         assert!(collect(&log, after).await.unwrap() == events[start + 1..]);
     }
-    let filter = EventFilter::from_names(["Transferred", "BlockFinalized"]).unwrap();
+    let types = ["Transferred", "BlockFinalized"];
+    let filter = Filter::parse(types, None, None).unwrap();
     let wanted = collect(&log, SubscriptionRequest { filter, ..from(1, 0) }).await.unwrap();
-    assert!(wanted.iter().eq(events.iter().filter(|event| filter.wants(event.data.kind()))));
+    assert!(wanted.iter().eq(events.iter().filter(|event| types.contains(&event.data.kind().name()))));
     assert!(!wanted.is_empty() && wanted.len() < events.len());
 }
 
@@ -382,11 +383,11 @@ async fn a_follower_sees_no_gap_and_a_slow_subscriber_blocks_no_other() {
     chain.run_to(10);
     let (writer, log) = log(&chain);
     let follow = SubscriptionRequest { follow: true, ..from(1, 0) };
-    let mut subscription = log.subscribe(follow, |events| events).await.unwrap();
+    let mut subscription = log.subscribe(follow.clone(), |events| events).await.unwrap();
     // These never read.
     let mut slow = Vec::new();
     for _ in 0..64 {
-        slow.push(log.subscribe(follow, |events| events).await.unwrap());
+        slow.push(log.subscribe(follow.clone(), |events| events).await.unwrap());
     }
     let live = SubscriptionRequest { follow: true, ..SubscriptionRequest::default() };
     let mut live = log.subscribe(live, |events| events).await.unwrap();

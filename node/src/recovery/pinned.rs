@@ -71,6 +71,11 @@ impl PinnedRestarts {
         restarts
     }
 
+    /// For the event log: the height and the document hash of each restart.
+    pub fn branches(&self) -> impl Iterator<Item = (u64, Digest)> {
+        self.restarts.iter().map(|restart| (restart.consensus.block.height.0, restart.hash))
+    }
+
     /// For the ledger.
     pub fn ledger(&self) -> Arc<Vec<LedgerRestart>> {
         Arc::new(self.restarts.iter().map(|restart| restart.ledger.clone()).collect())

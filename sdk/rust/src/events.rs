@@ -2,85 +2,266 @@
 
 use bizra_proto::v1;
 use bizra_proto::v1::events_client::EventsClient;
-use tonic::{Request, Streaming};
+use bizra_transaction::{Address, AssetId};
+use tonic::metadata::MetadataMap;
+use tonic::{Code, Request, Status, Streaming};
 
+use self::event_metadata::{ACCOUNTS, AFTER, ASSETS, COMMON_HEIGHT, CURSORS, FROM, HEARTBEAT, LINEAGE};
 use crate::client::{Client, RETRY_PAUSE, retry, within_deadline};
 use crate::error::ClientError;
 
-/// Request metadata that asks for a heartbeat, so that a dead connection can be told from an idle chain.
-const HEARTBEAT: &str = "bizra-heartbeat";
-/// Response metadata with the position at which a subscription without `from` begins.
-const FROM: &str = "bizra-from";
+/// The metadata keys of `Events/Subscribe`.
+pub mod event_metadata {
+    /// Request: send an event without a type when the stream is idle, so that a dead connection can be detected.
+    pub const HEARTBEAT: &str = "bizra-heartbeat";
+    /// Request: send heartbeats with the height, index and block hash that the subscription has passed.
+    pub const CURSORS: &str = "bizra-cursors";
+    /// Request and response: the cursor after which the subscription begins.
+    pub const AFTER: &str = "bizra-after";
+    /// Request: comma-separated addresses to filter by.
+    pub const ACCOUNTS: &str = "bizra-accounts";
+    /// Request: comma-separated asset numbers to filter by.
+    pub const ASSETS: &str = "bizra-assets";
+    /// Response: the position at which a subscription without `from` begins.
+    pub const FROM: &str = "bizra-from";
+    /// Response: the last field of the stream's cursors. A node that omits it ignores cursors, accounts and assets.
+    pub const LINEAGE: &str = "bizra-lineage";
+    /// Error: the last height that the node's history is known to share with the cursor's.
+    pub const COMMON_HEIGHT: &str = "bizra-common-height";
+}
+
+/// The options of [`Client::watcher`]. An event must match every list that is not empty.
+#[derive(Clone, Debug, Default)]
+pub struct WatchOptions {
+    /// The event types, and where to start and stop.
+    pub request: v1::SubscribeRequest,
+    /// A saved cursor, or a position `HEIGHT:INDEX`, to resume after. It takes precedence over the request's `from`.
+    pub after: Option<String>,
+    /// Only events that name one of these accounts, in any role.
+    pub accounts: Vec<Address>,
+    /// Only events of these assets.
+    pub assets: Vec<AssetId>,
+}
+
+/// An event, or progress past events that the filter excludes.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Update {
+    /// Save this together with the event's effect, and pass it as [`WatchOptions::after`].
+    pub cursor: String,
+    /// `None` if only the cursor has advanced.
+    pub event: Option<v1::Event>,
+}
+
+/// Why a subscription cannot continue.
+#[derive(Clone, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum WatchError {
+    /// The cursor's block is not part of the chain, for example after a restore.
+    #[error("{detail}")]
+    HistoryChanged {
+        /// Undo the events above this height, and subscribe from the next one.
+        common_height: u64,
+        /// The node's description.
+        detail: String,
+    },
+    /// Any other failure.
+    #[error(transparent)]
+    Client(#[from] ClientError),
+}
+
+impl WatchError {
+    fn into_client_error(self) -> ClientError {
+        match self {
+            Self::HistoryChanged { detail, .. } => {
+                ClientError::Status { code: Code::FailedPrecondition, message: detail }
+            }
+            Self::Client(error) => error,
+        }
+    }
+}
+
+/// A subscription that delivers each event once and in order, with a cursor.
+#[derive(Debug)]
+pub struct Watcher {
+    client: Client,
+    /// The options that continue after the last update.
+    options: WatchOptions,
+    connection: Option<Connection>,
+}
+
+#[derive(Debug)]
+struct Connection {
+    stream: Streaming<v1::Event>,
+    lineage: Option<String>,
+    /// The cursor before the stream's first event, until it has been reported.
+    opening: Option<String>,
+    /// The first position, if the request had none.
+    from: Option<v1::EventPosition>,
+}
 
 /// A subscription that delivers each event once and in order.
 #[derive(Debug)]
-pub struct Events {
-    client: Client,
-    /// The request that continues after the last delivered event.
-    request: v1::SubscribeRequest,
-    stream: Option<Streaming<v1::Event>>,
-}
+pub struct Events(Watcher);
 
 impl Client {
-    /// Subscribes to events. To resume after a stored position, set the request's `from` and `after`.
-    pub async fn events(&self, mut request: v1::SubscribeRequest) -> Result<Events, ClientError> {
-        let response = retry(|| self.subscribe(request.clone())).await?;
-        let position = |text: &str| {
-            let (height, index) = text.split_once(':')?;
-            Some(v1::EventPosition { height: height.parse().ok()?, index: index.parse().ok()? })
-        };
-        if request.from.is_none() {
-            (request.from, request.after) =
-                (response.metadata().get(FROM).and_then(|from| position(from.to_str().ok()?)), false);
-        }
-        Ok(Events { client: self.clone(), request, stream: Some(response.into_inner()) })
+    /// Subscribes to events. To save a cursor, or to filter by account or asset, use [`Self::watcher`].
+    pub async fn events(&self, request: v1::SubscribeRequest) -> Result<Events, ClientError> {
+        let watcher = self.watcher(WatchOptions { request, ..WatchOptions::default() }).await;
+        watcher.map(Events).map_err(WatchError::into_client_error)
     }
 
-    async fn subscribe(
-        &self,
-        request: v1::SubscribeRequest,
-    ) -> Result<tonic::Response<Streaming<v1::Event>>, ClientError> {
-        let mut request = Request::new(request);
-        request.metadata_mut().insert(HEARTBEAT, 1.into());
-        within_deadline(EventsClient::new(self.channel()).subscribe(request)).await
+    /// Subscribes to events and their cursors.
+    pub async fn watcher(&self, options: WatchOptions) -> Result<Watcher, WatchError> {
+        let connected = retry(|| async {
+            match self.subscribe(&options).await {
+                Err(WatchError::Client(error)) => Err(error),
+                result => Ok(result),
+            }
+        })
+        .await;
+        // A position may be mistyped, but a cursor comes from a node that had its block.
+        let has_cursor = options.after.as_ref().is_some_and(|after| after.split(':').count() > 2);
+        let mut watcher = Watcher { client: self.clone(), options, connection: None };
+        match connected {
+            Err(error) if has_cursor && self.is_behind(&watcher.options, &error).await => {}
+            connected => {
+                let connection = watcher.connection.insert(connected??);
+                let request = &mut watcher.options.request;
+                if request.from.is_none() {
+                    (request.from, request.after) = (connection.from, false);
+                }
+            }
+        }
+        Ok(watcher)
+    }
+
+    async fn subscribe(&self, options: &WatchOptions) -> Result<Connection, WatchError> {
+        let (request, mut events) = (options.to_request()?, EventsClient::new(self.channel()));
+        let response = self.watch(async {
+            match events.subscribe(request).await {
+                Ok(response) => Ok(Ok(response)),
+                Err(status) => changed_history(&status).map(Err).ok_or(status),
+            }
+        });
+        let (metadata, stream, _) = response.await??.into_parts();
+        let lineage = text(&metadata, LINEAGE).map(str::to_owned);
+        if lineage.is_none() && !(options.accounts.is_empty() && options.assets.is_empty()) {
+            let message = "this node cannot filter by account or asset; upgrade it, or remove the filter".to_owned();
+            return Err(ClientError::Status { code: Code::Unimplemented, message }.into());
+        }
+        let (opening, from) = (text(&metadata, AFTER).map(str::to_owned), text(&metadata, FROM).and_then(position));
+        Ok(Connection { stream, lineage, opening, from })
+    }
+
+    /// True unless the node has pruned the position. A node that is behind rejects it with the same code.
+    async fn is_behind(&self, options: &WatchOptions, error: &ClientError) -> bool {
+        let start = options.after.as_deref().and_then(position).or(options.request.from);
+        let height = start.map_or(0, |start| start.height);
+        error.code() == Some(Code::OutOfRange) && !self.chain().await.is_ok_and(|chain| chain.oldest_height > height)
     }
 }
 
-impl Events {
-    /// Waits for the next event, and reconnects for as long as failures are transient. Returns `None` at the end of a
-    /// subscription with `history_only`. After an error, the next call tries again from the same position.
-    pub async fn next(&mut self) -> Result<Option<v1::Event>, ClientError> {
+impl WatchOptions {
+    fn to_request(&self) -> Result<Request<v1::SubscribeRequest>, ClientError> {
+        let invalid = || ClientError::Settings("the cursor is invalid; pass it as it was received".to_owned());
+        let mut request = self.request.clone();
+        if let Some(after) = &self.after {
+            // Older nodes ignore the metadata.
+            (request.from, request.after) = (Some(position(after).ok_or_else(invalid)?), true);
+        }
+        let mut request = Request::new(request);
+        for (key, value) in [
+            (HEARTBEAT, "1".to_owned()),
+            (CURSORS, "1".to_owned()),
+            (AFTER, self.after.clone().unwrap_or_default()),
+            (ACCOUNTS, self.accounts.iter().map(Address::to_string).collect::<Vec<_>>().join(",")),
+            (ASSETS, self.assets.iter().map(AssetId::to_string).collect::<Vec<_>>().join(",")),
+        ] {
+            if !value.is_empty() {
+                request.metadata_mut().insert(key, value.parse().map_err(|_| invalid())?);
+            }
+        }
+        Ok(request)
+    }
+}
+
+impl Watcher {
+    /// Waits for the next update, and reconnects for as long as failures are transient or the node is behind. Returns
+    /// `None` at the end of a subscription with `history_only`. After an error, the next call tries the same cursor.
+    pub async fn next(&mut self) -> Result<Option<Update>, WatchError> {
         loop {
-            match self.receive().await {
-                Ok(Some(event)) if event.r#type.is_empty() => continue,
-                Ok(Some(event)) => {
-                    self.request.from = Some(v1::EventPosition { height: event.height, index: event.index });
-                    self.request.after = true;
-                    return Ok(Some(event));
-                }
-                Ok(None) if self.request.history_only => return Ok(None),
-                Err(error) if !error.is_transient() && !self.is_ahead_of_node(&error).await => {
-                    self.stream = None;
-                    return Err(error);
-                }
-                Ok(None) | Err(_) => self.stream = None,
+            match self.next_without_retry().await {
+                Ok(None) if !self.options.request.history_only => {}
+                Err(WatchError::Client(error)) if error.is_transient() => {}
+                Err(WatchError::Client(error)) if self.client.is_behind(&self.options, &error).await => {}
+                result => return result,
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 
-    async fn receive(&mut self) -> Result<Option<v1::Event>, ClientError> {
-        let stream = match &mut self.stream {
-            Some(stream) => stream,
-            empty => empty.insert(self.client.subscribe(self.request.clone()).await?.into_inner()),
+    /// Like [`Self::next`], but returns every failure, and `None` whenever the node ends the stream.
+    pub async fn next_without_retry(&mut self) -> Result<Option<Update>, WatchError> {
+        let connection = match &mut self.connection {
+            Some(connection) => connection,
+            empty => empty.insert(self.client.subscribe(&self.options).await?),
         };
-        within_deadline(stream.message()).await
+        let result = connection.receive(self.options.after.as_deref()).await;
+        match &result {
+            Ok(Some(update)) => self.options.after = Some(update.cursor.clone()),
+            Ok(None) if self.options.request.history_only => {}
+            Ok(None) | Err(_) => self.connection = None,
+        }
+        Ok(result?)
     }
+}
 
-    /// True unless the node has pruned the position. A node that is behind rejects it with the same code.
-    async fn is_ahead_of_node(&self, error: &ClientError) -> bool {
-        let height = self.request.from.map_or(0, |from| from.height);
-        error.code() == Some(tonic::Code::OutOfRange)
-            && !self.client.chain().await.is_ok_and(|chain| chain.oldest_height > height)
+impl Connection {
+    /// Returns the next update whose cursor is not `last`.
+    async fn receive(&mut self, last: Option<&str>) -> Result<Option<Update>, ClientError> {
+        if let Some(cursor) = self.opening.take().filter(|cursor| Some(cursor.as_str()) != last) {
+            return Ok(Some(Update { cursor, event: None }));
+        }
+        while let Some(event) = within_deadline(self.stream.message()).await? {
+            let cursor = match &self.lineage {
+                Some(lineage) => {
+                    format!("{}:{}:{}:{lineage}", event.height, event.index, hex::encode(&event.block_hash))
+                }
+                None => format!("{}:{}", event.height, event.index),
+            };
+            // A heartbeat at height 0 has no position.
+            if event.height > 0 && Some(cursor.as_str()) != last {
+                return Ok(Some(Update { cursor, event: Some(event).filter(|event| !event.r#type.is_empty()) }));
+            }
+        }
+        Ok(None)
     }
+}
+
+impl Events {
+    /// Like [`Watcher::next`], but returns only events. A changed history has the code `FailedPrecondition`.
+    pub async fn next(&mut self) -> Result<Option<v1::Event>, ClientError> {
+        while let Some(update) = self.0.next().await.map_err(WatchError::into_client_error)? {
+            if update.event.is_some() {
+                return Ok(update.event);
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn changed_history(status: &Status) -> Option<WatchError> {
+    let common_height = text(status.metadata(), COMMON_HEIGHT)?.parse().ok()?;
+    Some(WatchError::HistoryChanged { common_height, detail: status.message().to_owned() })
+}
+
+fn text<'a>(metadata: &'a MetadataMap, key: &str) -> Option<&'a str> {
+    metadata.get(key)?.to_str().ok()
+}
+
+/// The position with which a cursor begins.
+fn position(cursor: &str) -> Option<v1::EventPosition> {
+    let mut fields = cursor.split(':');
+    Some(v1::EventPosition { height: fields.next()?.parse().ok()?, index: fields.next()?.parse().ok()? })
 }

@@ -1,22 +1,28 @@
 // Follows the event log across reconnects.
 
-import { recordOf, ROLES, type AssetDefinition, type KeyList, type Roles } from './actions.js';
+import { checkAsset, recordOf, ROLES, type AssetDefinition, type KeyList, type Roles } from './actions.js';
 import { Address } from './address.js';
 import { ApiError, FormatError } from './errors.js';
 import type { Http, RequestOptions } from './http.js';
 import { Fields } from './json.js';
 import { readDefinition, readKeyList } from './responses.js';
 import { Backoff, hasReason, isTransient, readBudget } from './retry.js';
-import { readMessages } from './sse.js';
+import { readMessages, type Message } from './sse.js';
 
 /** Without `from` and `after`, the stream starts with the first event after it has connected. */
 export interface EventOptions extends RequestOptions {
   /** The position of the first event, such as `1:0`. */
   from?: string;
-  /** The position of the last event that was handled. It takes precedence over `from`. */
+  /** The last saved cursor, or the position of the last handled event. It takes precedence over `from`. */
   after?: string;
   /** The event types to include. The default is all types. */
   types?: readonly string[];
+  /** Include only events that name one of these accounts, in any role. An empty list includes all. */
+  accounts?: readonly (Address | string)[];
+  /** Include only events of these assets. The coin is 0. An empty list includes all. */
+  assets?: readonly number[];
+  /** Called and awaited between events, when the cursor advances without one. */
+  onProgress?: (cursor: string) => unknown;
   /** If false, the stream ends at the latest block. */
   follow?: boolean;
 }
@@ -25,6 +31,8 @@ export interface EventOptions extends RequestOptions {
 export interface LedgerEvent {
   /** `HEIGHT:INDEX`, which is the same on every node. */
   position: string;
+  /** Save this together with the event's effect, and pass it as `after` to resume. */
+  cursor: string;
   height: bigint;
   index: number;
   type: string;
@@ -51,52 +59,90 @@ export interface LedgerEvent {
 }
 
 export async function* followEvents(http: Http, options: EventOptions): AsyncGenerator<LedgerEvent, void> {
-  const { from, types = [], follow = true, signal } = options;
+  // `onProgress` runs outside the retry loop, so that its errors reach the caller.
+  for await (const update of updates(http, options)) {
+    if (typeof update === 'string') await options.onProgress?.(update);
+    else yield update;
+  }
+}
+
+/** Yields each event, and each new cursor that has no event. */
+async function* updates(http: Http, options: EventOptions): AsyncGenerator<LedgerEvent | string, void> {
+  const { from, types = [], accounts = [], assets = [], follow = true, signal } = options;
   const query = new URLSearchParams({ follow: String(follow) });
   if (from !== undefined) query.set('from', from);
   if (types.length > 0) query.set('types', types.join(','));
+  if (accounts.length > 0) query.set('accounts', accounts.map((account) => Address.parse(account).hex).join(','));
+  if (assets.length > 0) query.set('assets', assets.map(checkAsset).join(','));
   let last = options.after;
-  if (last !== undefined) order(last);
+  if (last !== undefined) parseCursor(last);
   // A wrong URL or position must fail, so only a stream that has connected once is retried without limit.
   let canRetry = readBudget();
   let backoff = new Backoff();
   for (;;) {
     let failure: unknown;
     try {
-      for await (const { id, event, data } of readMessages(http, `/v1/events?${query.toString()}`, last, signal)) {
+      for await (const { id, event, data } of connect(http, query, last, signal)) {
         signal?.throwIfAborted();
         canRetry = () => true;
         if (event === 'error') throw streamError(Fields.parse(data ?? ''));
-        if (id === undefined || (last !== undefined && order(id) <= order(last))) continue;
+        if (id === undefined || id === last) continue;
+        const distance = last === undefined ? 1n : parseCursor(id).order - parseCursor(last).order;
+        // A stream opens with the full cursor of the position that it resumes after.
+        if (distance < 0n || (distance === 0n && data !== undefined)) continue;
         [last, backoff] = [id, new Backoff()];
-        if (data !== undefined) yield readEvent(id, Fields.parse(data));
+        yield data === undefined ? id : readEvent(id, Fields.parse(data));
       }
       if (!follow) return;
     } catch (error) {
       // `FutureHeight` comes from a node that is behind the one that served the last event.
-      if (!(isTransient(error) || hasReason(error, 'FutureHeight')) || !canRetry()) throw error;
+      const isBehind = hasReason(error, 'FutureHeight');
+      // A position may be mistyped, but a cursor comes from a node that had its block.
+      const waits = follow && isBehind && last !== undefined && last !== parseCursor(last).position;
+      if (!waits && !((isTransient(error) || isBehind) && canRetry())) throw error;
       failure = error;
     }
     await backoff.pause(failure, signal);
   }
 }
 
-/** Maps a position to a number that sorts like it. */
-function order(position: string): bigint {
-  const [, height, index] = /^(\d{1,19}):(\d{1,9})$/.exec(position) ?? [];
-  if (!height || !index) throw new FormatError(`"${position}" is not an event position of the form HEIGHT:INDEX`);
-  return (BigInt(height) << 32n) + BigInt(index);
+/** Requests cursors, or positions from an older node. Each connection can reach a different version. */
+async function* connect(
+  http: Http,
+  query: URLSearchParams,
+  last: string | undefined,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<Message, void> {
+  const path = `/v1/events?${query.toString()}`;
+  try {
+    yield* readMessages(http, `${path}&cursors=true`, last, signal);
+  } catch (error) {
+    if (!(error instanceof ApiError && error.status === 400 && error.message.includes('unknown field'))) throw error;
+    if (query.has('accounts') || query.has('assets')) {
+      const detail = 'this node cannot filter by account or asset; upgrade it, or remove the filter';
+      throw new ApiError(400, 'UnsupportedFilter', detail);
+    }
+    yield* readMessages(http, path, last && parseCursor(last).position, signal);
+  }
+}
+
+/** Returns the position with which a cursor begins, and a number that sorts like it. Only nodes interpret the rest. */
+function parseCursor(cursor: string): { position: string; order: bigint } {
+  const [, height, index] = /^(\d{1,19}):(\d{1,9})(?::[!-~]+)?$/.exec(cursor) ?? [];
+  if (!height || !index) throw new FormatError(`"${cursor}" is not a cursor or a position of the form HEIGHT:INDEX`);
+  return { position: `${height}:${index}`, order: (BigInt(height) << 32n) + BigInt(index) };
 }
 
 function streamError(problem: Fields): ApiError {
   return new ApiError(problem.u32('status'), problem.string('title'), problem.string('detail'));
 }
 
-function readEvent(position: string, body: Fields): LedgerEvent {
+function readEvent(cursor: string, body: Fields): LedgerEvent {
   const address = (name: string, from = body) => (from.values[name] ? new Address(from.bytes(name)) : undefined);
   const setting = (name: string) => (body.has(name) ? body.boolean(name) : undefined);
   return {
-    position,
+    position: parseCursor(cursor).position,
+    cursor,
     height: body.u64('height'),
     index: body.u32('index'),
     type: body.string('type'),
