@@ -22,12 +22,25 @@ config:
     host: redis.kong.svc
     port: 6379
 ---
+# Wallets pace themselves by these headers.
+apiVersion: configuration.konghq.com/v1
+kind: KongPlugin
+metadata:
+  name: chain-headers
+plugin: response-transformer
+config:
+  rename:
+    headers:
+      - ratelimit-limit:x-ratelimit-limit
+      - ratelimit-remaining:x-ratelimit-remaining
+      - ratelimit-reset:x-ratelimit-reset
+---
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:
   name: chain-rest
   annotations:
-    konghq.com/plugins: chain-tokens,chain-limit
+    konghq.com/plugins: chain-tokens,chain-limit,chain-headers
 spec:
   parentRefs:
     - name: kong
@@ -43,7 +56,7 @@ kind: GRPCRoute
 metadata:
   name: chain-grpc
   annotations:
-    konghq.com/plugins: chain-tokens,chain-limit
+    konghq.com/plugins: chain-tokens,chain-limit,chain-headers
 spec:
   parentRefs:
     - name: kong

@@ -20,7 +20,7 @@ TIMEOUT_SECONDS = 60
 PORTS_PER_NODE = 10
 # Validation keywords that are not listed here would be missing from the page, so they are errors.
 # A pattern only restates the description of its parameter, so it is not shown.
-SCHEMA_KEYWORDS = {"maximum", "pattern", "$ref", "type", "format", "minimum", "items", "description"}
+SCHEMA_KEYWORDS = {"maximum", "pattern", "$ref", "type", "format", "minimum", "items", "maxItems", "description"}
 OBJECT_KEYWORDS = {"type", "description", "required", "properties", "additionalProperties"}
 
 
@@ -89,6 +89,8 @@ def type_name(schema: Json) -> str:
     for name in schema["type"] if isinstance(schema["type"], list) else [schema["type"]]:
         if name == "array":
             name = f"array of {type_name(schema['items'])}"
+            if "maxItems" in schema:
+                name += f" (at most {schema['maxItems']})"
         elif name == "integer" and schema.get("minimum") == 0:
             name = f"u{schema['format']}" if "format" in schema else "unsigned integer"
         elif name != "null" and "maximum" in schema:

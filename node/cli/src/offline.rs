@@ -1,4 +1,4 @@
-//! `proof export`, `validators`, `links` and `check --offline`: receipts that are verified without a node.
+//! `proof export`, `validators`, `advance`, `links` and `check --offline`: receipts that are verified without a node.
 
 use std::path::{Path, PathBuf};
 
@@ -27,12 +27,32 @@ pub struct ValidatorsArgs {
     pub output: JsonArgs,
 }
 
+/// Arguments of `proof advance`.
+#[derive(Args, Clone, Debug)]
+pub struct AdvanceArgs {
+    /// Start from the validators of this genesis file.
+    #[arg(long, value_name = "FILE", required_unless_present = "validators")]
+    pub genesis: Option<PathBuf>,
+    /// Start from this validator list.
+    #[arg(long, value_name = "FILE", conflicts_with = "genesis")]
+    pub validators: Option<PathBuf>,
+    /// The node to query.
+    #[command(flatten)]
+    pub node: NodeArgs,
+    /// Output options.
+    #[command(flatten)]
+    pub output: JsonArgs,
+}
+
 /// Arguments of `proof links`.
 #[derive(Args, Clone, Debug)]
 pub struct LinksArgs {
     /// The first epoch.
     #[arg(long, value_name = "EPOCH", default_value_t = 0)]
     pub from: u64,
+    /// Print only the links at which the validators change. Verifiers older than version 0.2.0 need all links.
+    #[arg(long)]
+    pub changes_only: bool,
     /// The node to query.
     #[command(flatten)]
     pub node: NodeArgs,
@@ -56,6 +76,13 @@ fn genesis_validators(path: &Path) -> Result<Validators, CliError> {
     Validators::from_genesis(&files::read_bytes(path)?).map_err(|error| in_file(path, &error))
 }
 
+fn trusted_validators(list: Option<&Path>, genesis: Option<PathBuf>) -> Result<Validators, CliError> {
+    match list {
+        Some(path) => Validators::parse(&files::read(path)?).map_err(|error| in_file(path, &error)),
+        None => genesis_validators(&genesis.unwrap_or_default()),
+    }
+}
+
 fn in_file(path: &Path, error: &dyn std::fmt::Display) -> CliError {
     CliError::Failed(format!("{}: {error}", path.display()))
 }
@@ -68,9 +95,20 @@ impl ValidatorsArgs {
     }
 }
 
+impl AdvanceArgs {
+    pub(super) async fn run(self) -> Result<(), CliError> {
+        let trusted = trusted_validators(self.validators.as_deref(), self.genesis)?;
+        let links = self.node.connect().await?.validator_changes(trusted.epoch()).await?;
+        output::json(&trusted.advance(links.iter().map(String::as_str)).map_err(CliError::failed)?)
+    }
+}
+
 impl LinksArgs {
     pub(super) async fn run(self) -> Result<(), CliError> {
         let (client, mut epoch) = (self.node.connect().await?, self.from);
+        if self.changes_only {
+            return client.validator_changes(epoch).await?.into_iter().try_for_each(output::line);
+        }
         loop {
             let links = client.epoch_links(epoch).await?;
             if links.is_empty() {
@@ -85,10 +123,7 @@ impl LinksArgs {
 impl OfflineArgs {
     /// Verifies a receipt, and prints what it proves.
     pub(super) fn check(&self, file: &Path, genesis: Option<PathBuf>, output: OutputArgs) -> Result<(), CliError> {
-        let trusted = match &self.validators {
-            Some(path) => Validators::parse(&files::read(path)?).map_err(|error| in_file(path, &error))?,
-            None => genesis_validators(&genesis.unwrap_or_default())?,
-        };
+        let trusted = trusted_validators(self.validators.as_deref(), genesis)?;
         let links = self.links.as_deref().map(files::read).transpose()?.unwrap_or_default();
         let verified = OfflineReceipt::parse(&files::read(file)?).and_then(|read| read.verify(&trusted, links.lines()));
         let VerifiedReceipt { receipt, epoch } =

@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::client::NodeArgs;
 use super::files;
 use super::light::{LightArgs, ShownTransaction};
-use super::offline::{LinksArgs, OfflineArgs, ValidatorsArgs};
+use super::offline::{AdvanceArgs, LinksArgs, OfflineArgs, ValidatorsArgs};
 use super::output::{self, JsonArgs, OutputArgs};
 use super::termination::CliError;
 use super::transaction::transaction_id;
@@ -36,6 +36,8 @@ pub enum ProofAction {
     Check(CheckArgs),
     /// Verify the current validators, and print the list that checks their receipts, as JSON.
     Validators(ValidatorsArgs),
+    /// Verify only the validator changes since the genesis or a saved list, and print the new list, as JSON.
+    Advance(AdvanceArgs),
     /// Print the links between epochs, one on each line. They lead from older validators to those of a receipt.
     Links(LinksArgs),
 }
@@ -131,6 +133,7 @@ impl ProofCommand {
                 output::json(&receipt)
             }
             ProofAction::Validators(arguments) => arguments.run().await,
+            ProofAction::Advance(arguments) => arguments.run().await,
             ProofAction::Links(arguments) => arguments.run().await,
             ProofAction::Check(arguments) => arguments.run().await,
         }

@@ -27,6 +27,8 @@ const REQUESTS_MAX: usize = 20_480;
 const SUBSCRIPTIONS_MAX: usize = 160;
 /// Maximum submission streams, together with the streams of the health and reflection services.
 const STREAMS_MAX: usize = 320;
+/// Maximum transactions of batch requests in progress.
+const BATCHED_MAX: usize = 163_840;
 /// Maximum bytes of partly received requests and unread responses.
 const BUFFERED_MAX_BYTES: usize = 160 << 20;
 /// The start of each body is not counted, so that small requests need no accounting.
@@ -54,6 +56,7 @@ pub(super) struct Limits {
     requests: Shares,
     subscriptions: Shares,
     streams: Shares,
+    batched: Shares,
     buffered_bytes: Shares,
     metrics: GatewayMetrics,
 }
@@ -64,9 +67,25 @@ impl Limits {
             requests: Shares::new(REQUESTS_MAX),
             subscriptions: Shares::new(SUBSCRIPTIONS_MAX),
             streams: Shares::new(STREAMS_MAX),
+            batched: Shares::new(BATCHED_MAX),
             buffered_bytes: Shares::new(BUFFERED_MAX_BYTES),
             metrics,
         }
+    }
+
+    /// Counts the transactions of a batch against the current request's client.
+    pub(super) fn take_batched(&self, transactions: usize) -> Result<Share, Problem> {
+        let detail = "this client has too many batches in progress; retry when one has returned";
+        let share = self.batched.take(client().unwrap_or(Client::INTERNAL), transactions);
+        share.ok_or_else(|| Problem::new(StatusCode::TOO_MANY_REQUESTS, "Busy", detail))
+    }
+}
+
+/// The response to a request whose body could not be read: `Busy` if it exceeded the client's share.
+pub(super) fn body_problem(error: &(dyn std::error::Error + 'static)) -> Problem {
+    match std::iter::successors(Some(error), |error| error.source()).find_map(|error| error.downcast_ref::<Status>()) {
+        Some(status) => Problem::new(StatusCode::TOO_MANY_REQUESTS, "Busy", status.message()),
+        None => Problem::bad_request(format!("the request body is incomplete: {error}")),
     }
 }
 

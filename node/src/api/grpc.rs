@@ -23,7 +23,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::grpc_events::EventsService;
 use super::grpc_submissions::{Answers, SubmissionsService, answers, one_by_one, open};
-use super::light::{LINKS_MAX, Wanted};
+use super::light::{LinkPage, PageQuery, Wanted};
 use super::metrics::Call;
 use super::queries::{FinalizedBlock, MinHeight, QueryError};
 use super::trace::TRACEPARENT;
@@ -283,10 +283,10 @@ impl Ledger for LedgerService {
         &self,
         request: Request<v1::GetEpochLinksRequest>,
     ) -> Result<Response<v1::GetEpochLinksResponse>, Status> {
-        self.query("GetEpochLinks", request, async |v1::GetEpochLinksRequest { from, limit }| {
-            let limit = if limit == 0 { LINKS_MAX } else { limit as usize };
-            let links = self.gateway.links(from, limit).await?;
-            Ok(v1::GetEpochLinksResponse { links: links.into_iter().map(Vec::from).collect() })
+        self.query("GetEpochLinks", request, async |v1::GetEpochLinksRequest { from, limit, changes_only }| {
+            let limit = (limit > 0).then_some(limit as usize);
+            let LinkPage { links, next } = self.gateway.links(PageQuery { from, limit, changes_only }).await?;
+            Ok(v1::GetEpochLinksResponse { links: links.into_iter().map(Vec::from).collect(), next: Some(next) })
         })
         .await
     }

@@ -96,7 +96,7 @@ fn is_raw(content_type: &[u8]) -> bool {
 
 /// The encoding that may explain why a body is unreadable. It is no reason to reject a readable body, because some
 /// clients name a character set in `Content-Encoding`.
-fn encoding_hint(content_encoding: &[u8], body: &[u8]) -> Option<String> {
+pub(super) fn encoding_hint(content_encoding: &[u8], body: &[u8]) -> Option<String> {
     match String::from_utf8_lossy(content_encoding).as_ref() {
         _ if body.starts_with(&[0x1f, 0x8b]) => Some("the body is compressed with gzip; send it uncompressed".into()),
         "" | "identity" => None,

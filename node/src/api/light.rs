@@ -1,6 +1,8 @@
 //! The light client API: epoch links and finalized headers in their canonical encoding. Clients verify this data and
 //! need not trust the node that serves it.
 
+use std::time::Duration;
+
 use axum::Json;
 use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{Path, Query, State};
@@ -17,7 +19,10 @@ use super::queries::QueryError;
 use crate::storage::StorageError;
 
 /// Maximum links in one response. With 128 validators, a link is 22 KB.
-pub(super) const LINKS_MAX: usize = 32;
+const LINKS_MAX: usize = 32;
+
+/// How long one request searches for changes. With the wait for a read turn, it fits into one attempt of the gateway.
+const SEARCH_TIME_MAX: Duration = Duration::from_millis(100);
 
 /// Selects the headers to return.
 #[derive(Clone, Copy, Debug)]
@@ -30,10 +35,28 @@ pub(super) enum Wanted {
     Naming(u64),
 }
 
+/// Epoch links in ascending order, and the first epoch that they do not cover.
+pub(super) struct LinkPage {
+    pub(super) links: Vec<Bytes>,
+    pub(super) next: u64,
+}
+
 impl Gateway {
-    /// Links of consecutive epochs from `from` on, at most [`LINKS_MAX`]; none if that epoch has not ended.
-    pub(super) async fn links(&self, from: u64, limit: usize) -> Result<Vec<Bytes>, QueryError> {
-        self.read(move |gateway| gateway.blocks.epoch_links(Epoch(from), limit.min(LINKS_MAX))).await
+    /// At most [`LINKS_MAX`] links from the epoch `from` on; none if that epoch has not ended.
+    pub(super) async fn links(
+        &self,
+        PageQuery { from, limit, changes_only }: PageQuery,
+    ) -> Result<LinkPage, QueryError> {
+        let limit = limit.unwrap_or(LINKS_MAX).min(LINKS_MAX);
+        self.read(move |gateway| {
+            if changes_only {
+                let link_of = |epoch| Ok(gateway.blocks.epoch_links(Epoch(epoch), 1)?.pop());
+                return gateway.link_changes.page(link_of, from, limit, SEARCH_TIME_MAX);
+            }
+            let links = gateway.blocks.epoch_links(Epoch(from), limit)?;
+            Ok(LinkPage { next: from.saturating_add(links.len() as u64), links })
+        })
+        .await
     }
 
     /// Headers with the finalization of the last.
@@ -82,8 +105,10 @@ pub(super) struct LinkBody {
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct LinksBody {
-    /// Links of consecutive epochs. Empty if the first epoch has not ended.
+    /// The links, in ascending order. With `changesOnly`, a page before the last can be empty.
     epochs: Vec<LinkBody>,
+    /// The `from` of the next page. It equals this request's `from` if that epoch has not ended.
+    next: u64,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -101,19 +126,25 @@ pub(super) struct HeadersBody {
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct PageQuery {
     /// First epoch. Defaults to 0.
     #[serde(default)]
-    from: u64,
+    pub(super) from: u64,
     /// Maximum number of links, from 1 to 32. Defaults to 32.
     #[param(minimum = 1, maximum = 32)]
-    limit: Option<usize>,
+    pub(super) limit: Option<usize>,
+    /// If true, omit links at which the validators' keys, powers and order stay the same. Defaults to false.
+    #[serde(default)]
+    pub(super) changes_only: bool,
+}
+
+pub(super) fn decode_link(bytes: Bytes) -> Result<Link, StorageError> {
+    Link::decode(bytes).map_err(|error| StorageError::Corrupt(format!("a stored link does not decode: {error}")))
 }
 
 fn link_body(bytes: Bytes) -> Result<LinkBody, Problem> {
-    let corrupt = |error| QueryError::Storage(StorageError::Corrupt(format!("a stored link does not decode: {error}")));
-    let Link { block, next, .. } = Link::decode(bytes.clone()).map_err(corrupt)?;
+    let Link { block, next, .. } = decode_link(bytes.clone()).map_err(QueryError::Storage)?;
     Ok(LinkBody {
         epoch: block.epoch.0,
         height: block.height.0,
@@ -135,24 +166,24 @@ pub(super) async fn epoch(
     epoch: Result<Path<u64>, PathRejection>,
 ) -> Result<Json<LinkBody>, Problem> {
     let Path(epoch) = epoch.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
-    let link = gateway.links(epoch, 1).await?.pop();
+    let link = gateway.links(PageQuery { from: epoch, limit: Some(1), changes_only: false }).await?.links.pop();
     let link = link.ok_or(QueryError::NotFound("this epoch has not ended, or its end is not stored here"))?;
     Ok(Json(link_body(link)?))
 }
 
-/// List consecutive epoch links.
-#[utoipa::path(get, path = "/v1/epochs", params(PageQuery), responses((status = 200, description = "One link for each epoch", body = LinksBody), Problem))]
+/// List the links of consecutive epochs, or only those at which the validators change.
+#[utoipa::path(get, path = "/v1/epochs", params(PageQuery), responses((status = 200, description = "A page of links", body = LinksBody), Problem))]
 pub(super) async fn epochs(
     State(gateway): State<Gateway>,
     query: Result<Query<PageQuery>, QueryRejection>,
 ) -> Result<Json<LinksBody>, Problem> {
-    let Query(PageQuery { from, limit }) = query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
-    let limit = limit.unwrap_or(LINKS_MAX);
-    if !(1..=LINKS_MAX).contains(&limit) {
+    let Query(query) = query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
+    if query.limit.is_some_and(|limit| !(1..=LINKS_MAX).contains(&limit)) {
         return Err(Problem::bad_request(format!("limit must be 1 to {LINKS_MAX}")));
     }
-    let epochs = gateway.links(from, limit).await?.into_iter().map(link_body).collect::<Result<_, _>>()?;
-    Ok(Json(LinksBody { epochs }))
+    let LinkPage { links, next } = gateway.links(query).await?;
+    let epochs = links.into_iter().map(link_body).collect::<Result<_, _>>()?;
+    Ok(Json(LinksBody { epochs, next }))
 }
 
 async fn answer(gateway: &Gateway, wanted: Wanted) -> Result<Json<HeadersBody>, Problem> {

@@ -12,6 +12,7 @@ const REQUEST_SECONDS: [f64; 10] = [0.001, 0.005, 0.025, 0.05, 0.1, 0.2, 0.5, 1.
 pub struct GatewayMetrics {
     pub(super) requests: IntCounterVec,
     request_seconds: HistogramVec,
+    pub(super) batch_results: IntCounterVec,
     pub(super) streams: IntGauge,
     pub(super) subscriptions: IntGauge,
 }
@@ -32,11 +33,16 @@ impl GatewayMetrics {
                 .buckets(REQUEST_SECONDS.to_vec()),
                 &["interface", "method"],
             )?,
+            batch_results: IntCounterVec::new(
+                Opts::new("bizra_gateway_batch_results_total", "Results in responses to batch requests, by status."),
+                &["status"],
+            )?,
             streams: IntGauge::new("bizra_gateway_submit_streams", "Open submission streams.")?,
             subscriptions: IntGauge::new("bizra_gateway_event_subscriptions", "Open event subscriptions.")?,
         };
         registry.register(Box::new(metrics.requests.clone()))?;
         registry.register(Box::new(metrics.request_seconds.clone()))?;
+        registry.register(Box::new(metrics.batch_results.clone()))?;
         registry.register(Box::new(metrics.streams.clone()))?;
         registry.register(Box::new(metrics.subscriptions.clone()))?;
         Ok(metrics)

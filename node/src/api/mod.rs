@@ -5,6 +5,8 @@
 
 pub mod admin;
 mod assets;
+#[allow(unused_qualifications, reason = "caused by utoipa's macros")]
+mod batch;
 mod events;
 mod explorer;
 mod fairness;
@@ -22,6 +24,7 @@ mod http_events;
 mod http_submissions;
 #[allow(unused_qualifications, reason = "caused by utoipa's macros")]
 mod light;
+mod link_changes;
 mod metrics;
 mod parameters;
 mod policy;
@@ -48,6 +51,7 @@ use tokio::sync::Semaphore;
 use tonic::transport::Channel;
 
 use self::fairness::Limits;
+use self::link_changes::LinkChanges;
 use self::turns::ReadTurns;
 use crate::block_store::BlockReader;
 use crate::event_store::EventLog;
@@ -92,6 +96,7 @@ pub struct Gateway {
     pool: TransactionPool,
     ledger: LedgerReader,
     blocks: Arc<dyn BlockReader>,
+    link_changes: LinkChanges,
     events: EventLog,
     metrics: GatewayMetrics,
     limits: Limits,
@@ -121,6 +126,7 @@ impl Gateway {
             pool,
             ledger,
             blocks,
+            link_changes: LinkChanges::default(),
             events,
             limits: Limits::new(metrics.clone()),
             metrics,

@@ -49,7 +49,10 @@ pub(super) async fn reach(
         let uri = format!("{}?{}", request.uri().path(), rest.join("&")).parse();
         *request.uri_mut() = uri.map_err(|_| Problem::bad_request("the address is not valid"))?;
         request.extensions_mut().insert(minimum);
-        gateway.reach(minimum).await?;
+        // A batch waits after reading its body, which would otherwise block the other requests on its connection.
+        if request.uri().path() != super::batch::PATH {
+            gateway.reach(minimum).await?;
+        }
     }
     Ok(next.run(request).await)
 }
@@ -61,7 +64,7 @@ pub(super) struct Described(Arc<BTreeMap<String, BTreeSet<String>>>);
 impl Described {
     pub(super) fn in_document(document: &OpenApi) -> Self {
         let routes = document.paths.paths.iter().map(|(route, path)| {
-            let parameters = path.get.iter().flat_map(|query| query.parameters.iter().flatten());
+            let parameters = path.get.iter().chain(&path.post).flat_map(|method| method.parameters.iter().flatten());
             let names = parameters.filter_map(|parameter| match parameter {
                 RefOr::T(parameter) if parameter.parameter_in == ParameterIn::Query => Some(parameter.name.clone()),
                 _ => None,

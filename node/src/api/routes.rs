@@ -25,8 +25,8 @@ use super::problem::Problem;
 use super::queries::WAIT_MAX;
 use super::trace::TRACEPARENT;
 use super::{
-    Gateway, GatewayError, GatewayMetrics, SHUTDOWN_GRACE, assets, explorer, fairness, history, http, http_events,
-    http_submissions, light,
+    Gateway, GatewayError, GatewayMetrics, SHUTDOWN_GRACE, assets, batch, explorer, fairness, history, http,
+    http_events, http_submissions, light,
 };
 use crate::connections::ClientListener;
 
@@ -90,6 +90,7 @@ struct Document;
 pub fn router(gateway: Gateway) -> Router {
     let (router, mut document) = OpenApiRouter::with_openapi(Document::openapi())
         .routes(routes!(http_submissions::submit))
+        .routes(routes!(batch::submit_batch))
         .routes(routes!(http::transaction))
         .routes(routes!(http::proof))
         .routes(routes!(http::account))
@@ -184,10 +185,9 @@ async fn timed(State(metrics): State<GatewayMetrics>, request: Request, next: Ne
 
 /// Ends requests that take too long, slow bodies included.
 async fn deadline(request: Request, next: Next) -> Response {
-    let limit = match request.uri().query() {
-        Some(query) if query.contains("waitMilliseconds") => REQUEST_TIME_MAX + WAIT_MAX,
-        _ => REQUEST_TIME_MAX,
-    };
+    let uri = request.uri();
+    let may_wait = uri.path() == batch::PATH || uri.query().is_some_and(|query| query.contains("waitMilliseconds"));
+    let limit = if may_wait { REQUEST_TIME_MAX + WAIT_MAX } else { REQUEST_TIME_MAX };
     tokio::time::timeout(limit, next.run(request)).await.unwrap_or_else(|_| {
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "DeadlineExceeded", "the request took too long").into_response()
     })

@@ -71,6 +71,13 @@ impl BlockReader for Blocks {
     }
 }
 
+/// Commands for the thread that orders blocks.
+#[derive(Default)]
+struct Control {
+    is_paused: AtomicBool,
+    is_stopping: AtomicBool,
+}
+
 /// A running node and its addresses.
 pub struct OneNode {
     /// The URL of the gRPC services.
@@ -82,7 +89,7 @@ pub struct OneNode {
     /// The node's metrics.
     pub registry: bizra_monitoring::Registry,
     stop: watch::Sender<bool>,
-    stopping: Arc<AtomicBool>,
+    control: Arc<Control>,
     ordering: Option<JoinHandle<()>>,
     _ready: watch::Sender<bool>,
     _folder: tempfile::TempDir,
@@ -132,13 +139,13 @@ impl OneNode {
         let metrics = GatewayMetrics::new(&registry).unwrap();
         let (writer, events) = event_store::open(database.clone(), blocks.clone()).unwrap();
         let gateway = Gateway::new(chain, Digest([6; 32]), pool.clone(), reader, blocks.clone(), events, metrics);
-        let stopping = Arc::new(AtomicBool::new(false));
-        let stopping_too = Arc::clone(&stopping);
+        let control = Arc::new(Control::default());
+        let control_too = Arc::clone(&control);
         let executed = move |outcome: &BlockOutcome| {
             pool.on_finalized(outcome);
             writer.applied(outcome.height);
         };
-        let ordering = std::thread::spawn(move || order(&database, ledger, &executed, &blocks, batches, &stopping_too));
+        let ordering = std::thread::spawn(move || order(&database, ledger, &executed, &blocks, batches, &control_too));
 
         let (stop, stopped) = watch::channel(false);
         let shutdown = |mut stopped: watch::Receiver<bool>| async move {
@@ -165,11 +172,16 @@ impl OneNode {
             http: http_address,
             registry,
             stop,
-            stopping,
+            control,
             ordering: Some(ordering),
             _ready: ready,
             _folder: folder,
         }
+    }
+
+    /// While paused, the node admits transactions but finalizes none.
+    pub fn set_paused(&self, is_paused: bool) {
+        self.control.is_paused.store(is_paused, Ordering::Relaxed);
     }
 }
 
@@ -177,7 +189,7 @@ impl Drop for OneNode {
     fn drop(&mut self) {
         self.stop.send_replace(true);
         // A database that is still open on another thread at process exit crashes during cleanup.
-        self.stopping.store(true, Ordering::Relaxed);
+        self.control.is_stopping.store(true, Ordering::Relaxed);
         self.ordering.take().unwrap().join().unwrap();
     }
 }
@@ -188,14 +200,15 @@ fn order(
     executed: &impl Fn(&BlockOutcome),
     blocks: &Blocks,
     mut batches: mpsc::Receiver<PackedBatch>,
-    stopping: &AtomicBool,
+    control: &Control,
 ) {
     let mut parent = Digest([6; 32]);
     let view = |block: &Block| BlockView { header: block.clone(), hash: block.digest(), view: block.height.0 + 1 };
     blocks.blocks.lock().unwrap().push(view(&Block::genesis(parent, 0)));
     let mut sequence = 0;
-    while !stopping.load(Ordering::Relaxed) {
-        let Ok(PackedBatch { payload }) = batches.try_recv() else {
+    while !control.is_stopping.load(Ordering::Relaxed) {
+        let next = (!control.is_paused.load(Ordering::Relaxed)).then(|| batches.try_recv());
+        let Some(Ok(PackedBatch { payload })) = next else {
             std::thread::sleep(Duration::from_millis(1));
             continue;
         };

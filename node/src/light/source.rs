@@ -101,7 +101,7 @@ impl Source {
     }
 
     pub(super) async fn links(&mut self, from: u64, limit: u32) -> Result<Vec<Vec<u8>>, Fault> {
-        let request = v1::GetEpochLinksRequest { from, limit };
+        let request = v1::GetEpochLinksRequest { from, limit, changes_only: false };
         Ok(self.client.get_epoch_links(request).await?.into_inner().links)
     }
 

@@ -26,6 +26,7 @@ mod sequencer;
 mod settlement;
 mod signatures;
 mod standing;
+mod tracking;
 mod verify;
 
 pub use admission::{Admission, VoteDomains};
@@ -36,4 +37,5 @@ pub use pending::FinalityWaiter;
 pub use pool::{Outlets, PoolClosed, REQUEST_TRANSACTIONS_MAX, StreamSubmitter, TransactionPool};
 pub use rejection::Rejection;
 pub use relaying::{Answer, Outgoing, Relayed, Role};
+pub(crate) use tracking::{Outcome, Tracker};
 pub use verify::{PayloadError, PayloadVerifier};

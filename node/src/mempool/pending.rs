@@ -170,6 +170,8 @@ impl PendingSet {
     /// Handles the resubmission of a pending transaction. Each stream is notified of its outcome once.
     pub(super) fn join(&mut self, id: &TransactionId, sink: Option<&EventSink>) -> Result<(), Rejection> {
         let Some((pending, sink)) = self.entries.get_mut(id).zip(sink) else { return Ok(()) };
+        // Each resent batch adds a sink, so they would accumulate while the chain stalls.
+        pending.sinks.retain(|known| !known.is_closed());
         match pending.sinks.iter().find(|known| known.stream == sink.stream) {
             None => pending.sinks.push(sink.clone()),
             Some(first) if sink.naming == Naming::ByNumber => return Err(Rejection::Repeated { number: first.number }),

@@ -1,7 +1,7 @@
 //! The mempool handle. The `api` module uses it to submit and wait, and the node uses it to report finalized blocks.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, mpsc as thread_mpsc};
+use std::sync::{Arc, Mutex, MutexGuard, mpsc as thread_mpsc};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
@@ -170,23 +170,41 @@ impl TransactionPool {
     /// transaction gets `Busy` if its sender has used its share of the backlog for a second, or if the client has
     /// used its share of the queue.
     pub async fn submit(&self, transactions: Vec<Bytes>, trace: TraceId) -> Vec<Admission> {
-        if *self.shared.role.borrow() == Role::Refuses {
-            return self.refuse(&transactions, &Rejection::Unavailable);
-        }
-        let permit = match self.client.map(|client| self.requested.take(client, transactions.len())) {
-            Some(None) => return self.refuse(&transactions, &Rejection::Busy),
-            share => Some(Box::new(share) as Permit),
-        };
-        let origin = Origin::Request(self.next_origin.fetch_add(1, Ordering::Relaxed));
         let (sender, receiver) = oneshot::channel();
-        let copies = transactions.clone();
-        let request = Request { transactions, trace, reply: Reply::Once(sender), origin, permit };
-        if self.admission.send(Input::Request(request)).is_ok()
-            && let Ok(answers) = receiver.await
-        {
-            return answers;
+        match self.enqueue(transactions.clone(), trace, Reply::Once(sender)) {
+            Ok(()) => receiver.await.unwrap_or_else(|_| self.refuse(&transactions, &Rejection::Unavailable)),
+            Err(rejection) => self.refuse(&transactions, &rejection),
         }
-        self.refuse(&copies, &Rejection::Unavailable)
+    }
+
+    /// Like [`Self::submit`], but `sink` gets the results, and later the receipts and drops.
+    pub(super) fn submit_to(&self, sink: &EventSink, transactions: &[Bytes], trace: TraceId) {
+        if let Err(rejection) = self.enqueue(transactions.to_vec(), trace, Reply::Stream(sink.clone())) {
+            sink.send(StreamEvent::Admissions((sink.number..).zip(self.refuse(transactions, &rejection)).collect()));
+        }
+    }
+
+    /// Queues a single request for admission.
+    fn enqueue(&self, transactions: Vec<Bytes>, trace: TraceId, reply: Reply) -> Result<(), Rejection> {
+        if *self.shared.role.borrow() == Role::Refuses {
+            return Err(Rejection::Unavailable);
+        }
+        let share = self.client.map(|client| self.requested.take(client, transactions.len()).ok_or(Rejection::Busy));
+        let permit = Some(Box::new(share.transpose()?) as Permit);
+        let origin = Origin::Request(self.next_origin.fetch_add(1, Ordering::Relaxed));
+        let request = Request { transactions, trace, reply, origin, permit };
+        self.admission.send(Input::Request(request)).map_err(|PoolClosed| Rejection::Unavailable)
+    }
+
+    /// Locks the pending transactions. A node that refuses submissions must not keep clients waiting for them.
+    pub(super) fn pending_unless_refusing(&self) -> Option<MutexGuard<'_, PendingSet>> {
+        let role = *self.shared.role.borrow();
+        (role != Role::Refuses).then(|| pending::lock(&self.shared.pending))
+    }
+
+    pub(super) fn event_channel(&self, naming: Naming) -> (EventSink, StreamEvents) {
+        let stream = self.next_origin.fetch_add(1, Ordering::Relaxed);
+        event_channel(stream, naming, self.unread.clone(), self.client.unwrap_or(Client::INTERNAL))
     }
 
     fn refuse(&self, transactions: &[Bytes], rejection: &Rejection) -> Vec<Admission> {
@@ -196,11 +214,10 @@ impl TransactionPool {
 
     /// Opens a stream of submissions, under one trace id.
     pub fn stream(&self, trace: TraceId, naming: Naming) -> (StreamSubmitter, StreamEvents) {
-        let stream = self.next_origin.fetch_add(1, Ordering::Relaxed);
-        let (sink, events) =
-            event_channel(stream, naming, self.unread.clone(), self.client.unwrap_or(Client::INTERNAL));
+        let (sink, events) = self.event_channel(naming);
+        let origin = Origin::Stream(sink.stream);
         let reserve = Arc::new(Semaphore::new(REQUEST_TRANSACTIONS_MAX));
-        (StreamSubmitter { pool: self.clone(), sink, trace, origin: Origin::Stream(stream), reserve }, events)
+        (StreamSubmitter { pool: self.clone(), sink, trace, origin, reserve }, events)
     }
 
     /// Opens a stream for transactions that another node relays. They are not relayed again.

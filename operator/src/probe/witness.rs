@@ -52,7 +52,7 @@ pub(super) async fn examine(
 async fn follow(chain: &Chain, channel: &Channel, reported_epoch: u64) -> Result<LinkOutcome, Status> {
     let mut ledger = LedgerClient::new(channel.clone());
     while let Some(from) = chain.next_link(reported_epoch) {
-        let request = GetEpochLinksRequest { from, limit: 0 };
+        let request = GetEpochLinksRequest { from, limit: 0, changes_only: false };
         let links = ledger.get_epoch_links(request).await?.into_inner().links;
         let mut has_advanced = false;
         for link in links {

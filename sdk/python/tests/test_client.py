@@ -60,11 +60,14 @@ def test_an_exported_receipt_verifies_from_the_genesis(devnet, client, faucet, r
     # Payments make blocks faster than an idle chain does.
     while faucet.pay(faucet.address, 0).height <= receipt.height + -receipt.height % 16 + 1:
         pass
+    while not (changes := client.validator_changes()):
+        assert faucet.pay(faucet.address, 0).height < receipt.height + 200
     exported = client.export_receipt(receipt.transaction_id)
     validators = ValidatorList.from_genesis((devnet.directory / "genesis.json").read_bytes())
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"{devnet.url}/v1/epochs") as response:
         archive = "\n".join(epoch["link"] for epoch in json.load(response)["epochs"])
-    for links in ("", archive):
+    assert changes == archive.split()[:1]
+    for links in ("", archive, changes):
         proven = bizra.verify_receipt(exported, validators, links)
         assert (proven.transaction.id, proven.height, proven.failure) == (receipt.transaction_id, receipt.height, None)
     with pytest.raises(bizra.InvalidReceipt, match="^InvalidProof"):

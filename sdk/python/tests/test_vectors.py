@@ -95,6 +95,12 @@ def test_invalid_transaction(case):
         Transaction.decode(bytes.fromhex(case["transaction"]))
 
 
+@cases("receipts", "lists")
+def test_advanced_list(case):
+    advanced = ValidatorList.from_json(json.dumps(case["validators"])).advance(case["links"])
+    assert json.loads(advanced.to_json()) == case["advanced"]
+
+
 @cases("receipts", "valid")
 def test_valid_receipt(case):
     proven = verify(case)

@@ -38,6 +38,9 @@ const WAITING: &str = "33s";
 const STREAM: &str = "3600s";
 /// Maximum body size of a REST transaction, as on the nodes.
 const BODY_MAX_BYTES: u32 = 4096;
+/// The route that submits many transactions, and the maximum size of its body, which the nodes enforce.
+const BATCH_PATH: &str = "/v1/transactions/batch";
+const BATCH_MAX_BYTES: u32 = 1 << 20;
 /// Deadline of one attempt of a query, and of a query with a minimum height, for which a node waits up to two seconds.
 const ATTEMPT: &str = "0.9s";
 const ATTEMPT_WITH_MIN_HEIGHT: &str = "2.8s";
@@ -349,7 +352,7 @@ fn cors(origins: &[String]) -> Value {
             "allow_origin_string_match": origins,
             "allow_methods": "GET, POST",
             "allow_headers": "authorization, content-type, last-event-id, traceparent",
-            "expose_headers": "location, retry-after, x-trace-id",
+            "expose_headers": "location, retry-after, x-trace-id, x-ratelimit-limit, x-ratelimit-remaining, x-ratelimit-reset",
             "max_age": "3600",
         }),
     )
@@ -391,6 +394,7 @@ fn routes(gateway: &GatewaySpec) -> Vec<Value> {
         query(below("/bizra.node.v1."), "read-grpc", ATTEMPT),
         route(below("/grpc.reflection."), Scope::Read, STREAM_CLUSTER, DEADLINE),
         query(below("/grpc."), "read-grpc", ATTEMPT),
+        route(exact(BATCH_PATH), Scope::Submit, "submit-http", WAITING),
         route(posted, Scope::Submit, "submit-http", DEADLINE),
         route(below("/v1/events"), Scope::Events, "read-http", STREAM),
         route(with("/", "waitMilliseconds"), Scope::Read, "read-http", WAITING),
@@ -430,13 +434,16 @@ impl Route {
             filters["envoy.filters.http.local_ratelimit"] = limit;
             route["rate_limits"] = json!([{"actions": [limit_key.action()]}]);
         }
-        if self.cluster == "submit-http" {
+        // A batch is streamed, so that the node rejects it early if it is too large or exceeds its user's share.
+        // Buffering it first would let one user fill the gateway's memory.
+        let is_batch = self.path["path"] == BATCH_PATH;
+        if self.cluster == "submit-http" && !is_batch {
             filters["envoy.filters.http.buffer"] = typed(
                 "extensions.filters.http.buffer.v3.BufferPerRoute",
                 json!({"buffer": {"max_request_bytes": BODY_MAX_BYTES}}),
             );
         }
-        json!({
+        let mut configuration = json!({
             "match": self.path,
             "route": route,
             "typed_per_filter_config": filters,
@@ -444,7 +451,12 @@ impl Route {
                 "header": {"key": CLIENT_HEADER, "value": limit_key.client()},
                 "append_action": "OVERWRITE_IF_EXISTS_OR_ADD",
             }],
-        })
+        });
+        if is_batch {
+            // Envoy retries only requests whose body it has kept.
+            configuration["request_body_buffer_limit"] = json!(BATCH_MAX_BYTES);
+        }
+        configuration
     }
 
     /// Retries on another node if one is unreachable. Submitting a transaction twice is idempotent, so this applies to

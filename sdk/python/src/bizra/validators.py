@@ -1,5 +1,6 @@
 """The validator list that a receipt verifier trusts, and how epoch links advance it."""
 
+import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
@@ -44,12 +45,27 @@ class ValidatorList:
         except ValueError as error:
             raise DecodeError("Malformed", f"this is not a validator list: {error}") from error
 
+    def to_json(self) -> str:
+        """Returns the content of a validator list file, which `from_json` reads."""
+        fields = {
+            "version": 1,
+            "chainId": self.chain_id,
+            "genesisHash": self.genesis_hash.hex(),
+            "domain": self.domain.hex(),
+            "epoch": self.epoch,
+            "validators": [{"publicKey": key.hex(), "power": str(power)} for key, power in self.powers.items()],
+        }
+        return json.dumps(fields, indent=2) + "\n"
+
     def is_quorum(self, keys: Iterable[bytes]) -> bool:
         """Returns whether the keys have more than two thirds of the power."""
         return 3 * sum(self.powers.get(key, 0) for key in set(keys)) > 2 * sum(self.powers.values())
 
-    def advance(self, links: str | Iterable[str], epoch: int) -> "ValidatorList":
-        """Follows a link archive, given as its text or its lines, up to `epoch` or the end of the archive."""
+    def advance(self, links: str | Iterable[str], epoch: int = 2**64 - 1) -> "ValidatorList":
+        """Follows a link archive, given as its text or its lines, up to `epoch` or the end of the archive.
+
+        Links that change nothing may be missing. Save the result, so that later receipts need no links.
+        """
         current = self
         for number, line in enumerate(links.split("\n") if isinstance(links, str) else links, start=1):
             if current.epoch >= epoch:
@@ -58,6 +74,8 @@ class ValidatorList:
                 continue
             try:
                 link = decode_link(as_bytes(digits.lower()))
+                if link.block.epoch >= epoch:
+                    break
                 if link.block.epoch >= current.epoch:
                     current = current._follow(link)
             except ValueError as error:
@@ -66,8 +84,6 @@ class ValidatorList:
 
     def _follow(self, link: Link) -> "ValidatorList":
         vote, signatures, keys = link.certificate.vote, link.certificate.signatures, list(self.powers)
-        if link.block.epoch != self.epoch:
-            raise ValueError(f"the link of epoch {self.epoch} is missing")
         if link.block.next_validators != link.members_hash:
             raise ValueError("the block does not commit to these members")
         if not vote.finalizes(link.block):
@@ -77,10 +93,10 @@ class ValidatorList:
             raise ValueError("the signers are not ascending indices of the validator list")
         message = vote.message(self.domain)
         if not all(_ed25519.verify(keys[index], message, signature) for index, signature in signatures):
-            raise ValueError("a signature is invalid")
+            raise ValueError("a signature is invalid; an earlier link may be missing, or the chain was restarted")
         if not self.is_quorum(keys[index] for index in indices):
             raise ValueError("the signers do not have more than two thirds of the power")
-        return replace(self, epoch=self.epoch + 1, powers=_powers(link.members))
+        return replace(self, epoch=link.block.epoch + 1, powers=_powers(link.members))
 
 
 def _check_version(fields: Mapping[str, object]) -> None:

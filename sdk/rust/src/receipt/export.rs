@@ -61,9 +61,25 @@ impl Client {
 
     /// Returns the hex-encoded links of up to 32 consecutive epochs, or none if the epoch `from` has not ended.
     pub async fn epoch_links(&self, from: u64) -> Result<Vec<String>, ClientError> {
-        let request = v1::GetEpochLinksRequest { from, limit: 0 };
+        let request = v1::GetEpochLinksRequest { from, limit: 0, changes_only: false };
         let links = retry(|| async { call(self.ledger().get_epoch_links(request)).await }).await?.links;
         Ok(links.into_iter().map(hex::encode).collect())
+    }
+
+    /// Returns the hex-encoded links at which the validators change, from the epoch `from` to the current epoch or the
+    /// next chain restart. An older node returns the links of all epochs.
+    pub async fn validator_changes(&self, mut from: u64) -> Result<Vec<String>, ClientError> {
+        let mut links = Vec::new();
+        loop {
+            let request = v1::GetEpochLinksRequest { from, limit: 0, changes_only: true };
+            let page = retry(|| async { call(self.ledger().get_epoch_links(request)).await }).await?;
+            let next = page.next.unwrap_or(from.saturating_add(page.links.len() as u64));
+            if next <= from {
+                return Ok(links);
+            }
+            links.extend(page.links.into_iter().map(hex::encode));
+            from = next;
+        }
     }
 }
 

@@ -37,7 +37,10 @@ pub enum ReceiptError {
     #[error("the receipt's certificate does not finalize its headers")]
     InvalidHeaders,
     /// A link does not lead from the validators of this epoch to the next.
-    #[error("the links do not continue from epoch {0}; after a chain restart, use a validator list from after it")]
+    #[error(
+        "the links do not continue from epoch {0}; download them from another node, or after a chain restart, use a \
+         validator list from after it"
+    )]
     InvalidLink(u64),
     /// A signature is forged, or from before or after a chain restart.
     #[error("a signature in the receipt is invalid; if the chain was restarted, use the validator list of its time")]

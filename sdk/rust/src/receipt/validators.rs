@@ -75,6 +75,17 @@ impl Validators {
         Self { domain, epoch, members, ..self }
     }
 
+    /// The epoch from which [`Self::advance`] needs links.
+    pub fn epoch(&self) -> u64 {
+        self.epoch.0
+    }
+
+    /// Verifies hex-encoded links and returns the validators after the last. Links that change nothing may be missing.
+    /// Save the result, so that later receipts need no links.
+    pub fn advance<'a>(&self, links: impl IntoIterator<Item = &'a str>) -> Result<Self, ReceiptError> {
+        self.clone().follow(links, Epoch(u64::MAX))
+    }
+
     /// Advances through the links, at most to the epoch `until`.
     pub(super) fn follow<'a>(
         mut self,
@@ -87,19 +98,22 @@ impl Validators {
             }
             let invalid = ReceiptError::InvalidLink(self.epoch.0);
             let link = lowercase_hex(text).and_then(|bytes| Link::decode(bytes.into()).ok()).ok_or(invalid.clone())?;
+            if link.block.epoch >= until {
+                break;
+            }
             if link.block.epoch >= self.epoch {
-                self = self.advance(&link).ok_or(invalid)?;
+                self = self.after(&link).ok_or(invalid)?;
             }
         }
         Ok(self)
     }
 
-    fn advance(self, Link { block, finalization, next }: &Link) -> Option<Self> {
+    /// The link may end any later epoch: its signatures cover that epoch, and they must be a quorum of this list.
+    fn after(self, Link { block, finalization, next }: &Link) -> Option<Self> {
         let indices = || finalization.signatures.iter().map(|(index, _)| usize::from(index.0));
         let signers: Vec<_> = indices().map(|index| Some(self.members.get(index)?.0)).collect::<Option<_>>()?;
-        let (epoch, domain) = (self.epoch.next(), self.domain);
-        let is_valid = block.epoch == self.epoch
-            && block.boundary?.validators == validators_hash(epoch, next)
+        let (epoch, domain) = (block.epoch.next(), self.domain);
+        let is_valid = block.boundary?.validators == validators_hash(epoch, next)
             && finalizes(finalization, block)
             && indices().is_sorted_by(|left, right| left < right)
             && self.check_certificate(finalization, &signers).is_ok();

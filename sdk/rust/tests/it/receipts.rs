@@ -16,10 +16,19 @@ use serde_json::{Value, json};
 use crate::atomic;
 use crate::transactions::{address, cofactored_signature, key};
 
-/// The seeds of each epoch's validators. Each has power 1. Epoch 2 shares no validator with the genesis.
-const SETS: [&[u8]; 3] = [&[11, 12, 13, 14], &[13, 14, 15, 16], &[15, 16, 17]];
 /// The height of the block with the transactions, which checkpoint 32 covers.
 const HEIGHT: u64 = 21;
+
+/// The seeds of an epoch's validators. Each has power 1. Epoch 2 shares no validator with the genesis.
+fn seeds(epoch: u64) -> &'static [u8] {
+    match epoch {
+        0 => &[11, 12, 13, 14],
+        1 => &[13, 14, 15, 16],
+        2..=500 => &[15, 16, 17],
+        501..=300_000 => &[18, 19, 20],
+        _ => &[21, 22, 23],
+    }
+}
 
 fn genesis(chain: &str) -> String {
     let validator = |&seed: &u8| GenesisValidator {
@@ -30,7 +39,7 @@ fn genesis(chain: &str) -> String {
         owner: None,
         stake: None,
     };
-    let (validators, parameters) = (SETS[0].iter().map(validator).collect(), Parameters::default());
+    let (validators, parameters) = (seeds(0).iter().map(validator).collect(), Parameters::default());
     let chain_id = chain.to_owned();
     serde_json::to_string(&Genesis {
         version: 1,
@@ -49,7 +58,7 @@ fn hash() -> Digest {
 
 fn members(epoch: u64) -> Vec<Member> {
     let member = |&seed| Member { key: PublicKey(address(seed).0), power: Power(1), reputation: Reputation::FULL };
-    SETS[epoch as usize].iter().map(member).collect()
+    seeds(epoch).iter().map(member).collect()
 }
 
 fn transfer(chain: &str, nonce: u32, amount: u64) -> bytes::Bytes {
@@ -62,6 +71,7 @@ fn transfer(chain: &str, nonce: u32, amount: u64) -> bytes::Bytes {
 #[derive(Clone, Copy)]
 struct Voting {
     epoch: u64,
+    seeds: &'static [u8],
     domain: Digest,
     kind: VoteKind,
     signers: &'static [u16],
@@ -71,11 +81,11 @@ struct Voting {
 impl Voting {
     fn of(epoch: u64) -> Self {
         let sign = |seed, message: &[u8]| key(seed).sign(message).to_bytes();
-        Self { epoch, domain: hash(), kind: VoteKind::Finalize, signers: &[0, 1, 2], sign }
+        Self { epoch, seeds: seeds(epoch), domain: hash(), kind: VoteKind::Finalize, signers: &[0, 1, 2], sign }
     }
 
     fn seed(self, index: u16) -> u8 {
-        SETS[self.epoch as usize][usize::from(index)]
+        self.seeds[usize::from(index)]
     }
 
     fn certificate(self, block: &Block) -> Certificate {
@@ -162,11 +172,14 @@ fn case(name: &str, receipt: &OfflineReceipt, links: &[&String]) -> Value {
     json!({"name": name, "receipt": receipt, "links": links, "genesis": genesis("demo-1")})
 }
 
+fn list(epoch: u64, domain: Digest) -> Validators {
+    Validators::from_genesis(genesis("demo-1").as_bytes()).unwrap().with_epoch(Epoch(epoch), domain, &members(epoch))
+}
+
 /// Replaces the genesis of a case with a validator list.
 fn with_list(mut case: Value, epoch: u64, domain: Digest) -> Value {
-    let list = Validators::from_genesis(genesis("demo-1").as_bytes()).unwrap();
     case.as_object_mut().unwrap().remove("genesis");
-    case["validators"] = json!(list.with_epoch(Epoch(epoch), domain, &members(epoch)));
+    case["validators"] = json!(list(epoch, domain));
     case
 }
 
@@ -179,9 +192,59 @@ fn swap(name: &str, index: usize, genesis_hash: Digest, replace: fn(&[u8], [u8; 
     case(name, &Voting::of(0).receipt_of(index, &bytes, Failure::HolderFrozen), &[])
 }
 
+/// The links at which the validators change.
+fn changes() -> [String; 4] {
+    [0, 1, 500, 300_000].map(|epoch| Voting::of(epoch).link(members(epoch + 1)))
+}
+
+/// Cases that advance a list to the end of their links.
+fn lists() -> Vec<Value> {
+    let (changes, restart) = (changes(), Digest([7; 32]));
+    let case = |name: &str, domain, from, links: &[String], to| json!({"name": name, "validators": list(from, domain), "links": links, "advanced": list(to, domain)});
+    let restarted = Voting { domain: restart, ..Voting::of(500) }.link(members(501));
+    vec![
+        case("all changes", hash(), 0, &changes, 300_001),
+        case("from a saved list", hash(), 700, &changes, 300_001),
+        case("a withheld last change leaves the older list", hash(), 0, &changes[..3], 501),
+        case("older links never move a list back", hash(), 300_001, &changes, 300_001),
+        case("a link that changes nothing", hash(), 2, &[Voting::of(9).link(members(10))], 10),
+        case("after a restart", restart, 100, &[restarted], 501),
+    ]
+}
+
+#[test]
+fn lists_advance_as_stated() {
+    for case in lists() {
+        let links = case["links"].as_array().unwrap().iter().map(|link| link.as_str().unwrap());
+        let advanced = Validators::parse(&case["validators"].to_string()).unwrap().advance(links).unwrap();
+        assert_eq!(json!(advanced), case["advanced"], "{}", case["name"]);
+    }
+}
+
+/// Cases in which links that skip epochs must not convince a verifier.
+fn invalid_changes() -> [(&'static str, Value); 7] {
+    let (changes, voting, receipt) = (changes(), Voting::of(500), Voting::of(300_005).receipt(1));
+    let from_epoch_2 =
+        |name, receipt: &OfflineReceipt, links: &[&String]| with_list(case(name, receipt, links), 2, hash());
+    let invalid = |name, links: &[&String]| ("InvalidLink", from_epoch_2(name, &receipt, links));
+    let retired = |epoch| Voting { seeds: seeds(2), ..Voting::of(epoch) };
+    let mut moved = Link::decode(hex::decode(Voting::of(499).link(members(500))).unwrap().into()).unwrap();
+    moved.finalization.signatures =
+        Link::decode(hex::decode(&changes[2]).unwrap().into()).unwrap().finalization.signatures;
+    [
+        invalid("an omitted change", &[&changes[3]]),
+        invalid("a later link without a quorum", &[&Voting { signers: &[0, 1], ..voting }.link(members(501))]),
+        invalid("a link from after a restart", &[&Voting { domain: Digest([7; 32]), ..voting }.link(members(501))]),
+        invalid("a link with the signatures of another epoch", &[&hex::encode(moved.encode())]),
+        invalid("a link of retired validators", &[&changes[2], &retired(300_000).link(members(300_001))]),
+        ("NoQuorum", from_epoch_2("an omitted last change", &receipt, &[&changes[2]])),
+        ("NoQuorum", from_epoch_2("a receipt of retired validators", &retired(501).receipt(1), &[&changes[2]])),
+    ]
+}
+
 pub(crate) fn receipts() -> Value {
     let (first, last, restart) = (Voting::of(0), Voting::of(2), Digest([7; 32]));
-    let links = [first.link(members(1)), Voting::of(1).link(members(2))];
+    let links = changes();
     let (all_links, later) = ([&links[0], &links[1]], last.receipt(1));
     let restarted = Voting { domain: restart, ..last }.receipt(1);
     let valid = [
@@ -189,6 +252,9 @@ pub(crate) fn receipts() -> Value {
         case("failed, and last of an odd number", &first.receipt(4), &[]),
         case("signatures that only ZIP-215 accepts", &Voting { sign: cofactored_signature, ..first }.receipt(0), &[]),
         case("links to other validators", &later, &all_links),
+        case("only the links that change the validators", &Voting::of(300_005).receipt(1), &links.each_ref()),
+        case("a change after the receipt's epoch", &Voting::of(40).receipt(1), &links.each_ref()),
+        case("a change at the end of the receipt's epoch", &Voting::of(500).receipt(1), &links.each_ref()),
         case("links beyond the receipt are not read", &first.receipt(1), &[&"zz".to_owned()]),
         with_list(case("a validator list", &later, &[]), 2, hash()),
         with_list(case("links before the list are skipped", &later, &all_links), 1, hash()),
@@ -297,9 +363,9 @@ pub(crate) fn receipts() -> Value {
         ("NoQuorum", case("exactly two thirds", &Voting { signers: &[0, 2], ..last }.receipt(1), &all_links)),
         ("NoQuorum", case("other validators without links", &later, &[])),
     ];
-    let invalid = invalid.map(|(reason, mut case)| {
+    let invalid = invalid.into_iter().chain(invalid_changes()).map(|(reason, mut case)| {
         case["reason"] = json!(reason);
         case
     });
-    json!({"valid": valid.to_vec(), "invalid": invalid.to_vec()})
+    json!({"valid": valid.to_vec(), "invalid": invalid.collect::<Vec<_>>(), "lists": lists()})
 }

@@ -44,6 +44,14 @@ export function parseValidatorList(list: string | object): ValidatorList {
   };
 }
 
+/** Returns the text of a validator list file, which `parseValidatorList` reads. */
+export function formatValidatorList({ chainId, genesisHash, domain, epoch, validators }: ValidatorList): string {
+  const listed = validators.map(({ publicKey, power }) => ({ publicKey, power: power.toString() }));
+  const text = JSON.stringify({ version: 1, epoch: 0, chainId, genesisHash, domain, validators: listed }, null, 2);
+  // JSON.stringify cannot write a bigint as a number.
+  return `${text.replace('"epoch": 0', `"epoch": ${epoch}`)}\n`;
+}
+
 export function isValidSet(validators: readonly Validator[]): boolean {
   const { size } = new Set(validators.map(({ publicKey }) => publicKey));
   const isWellSized = size === validators.length && size >= 1 && size <= VALIDATORS_MAX;

@@ -52,7 +52,7 @@ export function verifyReceipt(
   check(isChained, 'InvalidHeaders', 'the headers do not form a chain that the certificate finalizes');
 
   const { epoch } = certificate.vote;
-  const list = advance(trusted, epoch, typeof links === 'string' ? links.split('\n') : links);
+  const list = advanceValidators(trusted, links, epoch);
   check(isSignedBy(certificate, signers, list), 'InvalidSignature', 'a signature in the certificate is invalid');
   const shortfall = `the signers of epoch ${epoch} are not a quorum of the trusted list of epoch ${list.epoch}`;
   check(hasQuorum(list, signers), 'NoQuorum', shortfall);
@@ -75,30 +75,38 @@ function read(receipt: string | object) {
   return { genesisHash: file.hash('genesisHash'), transaction, proof, signers, ...headers };
 }
 
-/** Follows links until the list reaches `epoch` or the links end. */
-function advance(list: ValidatorList, epoch: bigint, links: Iterable<string>): ValidatorList {
-  for (const line of links) {
+/**
+ * Verifies links and returns the validators of `epoch`, by default those after the last link. Links that change nothing
+ * may be missing. Save the result with `formatValidatorList`, so that later receipts need no links.
+ */
+export function advanceValidators(
+  list: ValidatorList,
+  links: string | Iterable<string>,
+  epoch: bigint = 2n ** 64n - 1n,
+): ValidatorList {
+  for (const line of typeof links === 'string' ? links.split('\n') : links) {
     if (list.epoch >= epoch) break;
     if (!line.trim()) continue;
     const link = decode('InvalidLink', () => decodeLink(fromHex(line.trim())));
+    if (link.block.epoch >= epoch) break;
     if (link.block.epoch < list.epoch) continue;
     checkLink(link, list);
-    list = { ...list, epoch: list.epoch + 1n, validators: link.members };
+    list = { ...list, epoch: link.block.epoch + 1n, validators: link.members };
   }
   return list;
 }
 
 function checkLink({ block, certificate, members, membersHash }: Link, list: ValidatorList): void {
   const expect = (condition: boolean, fault: string) =>
-    check(condition, 'InvalidLink', `the link of epoch ${list.epoch} ${fault}`);
-  expect(block.epoch === list.epoch, 'is missing');
+    check(condition, 'InvalidLink', `the link of epoch ${block.epoch} ${fault}`);
   expect(block.validatorsHash === membersHash && isValidSet(members), 'has invalid members');
   expect(finalizes(certificate, block), 'has a certificate that does not finalize its block');
   const indices = certificate.signatures.map(({ signer }) => signer);
   const signers = indices.flatMap((index) => list.validators[index]?.publicKey ?? []);
   const ascends = indices.every((index, place) => index > (indices[place - 1] ?? -1));
   expect(ascends && signers.length === indices.length, 'has invalid signer indices');
-  expect(hasQuorum(list, signers) && isSignedBy(certificate, signers, list), 'is not signed by a quorum');
+  const isSigned = hasQuorum(list, signers) && isSignedBy(certificate, signers, list);
+  expect(isSigned, 'is not signed by a quorum; an earlier link may be missing, or the chain was restarted');
 }
 
 function isSignedBy({ vote, signatures }: Certificate, signers: string[], { domain }: ValidatorList): boolean {

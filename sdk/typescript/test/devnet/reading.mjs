@@ -54,7 +54,8 @@ export function readingTests({ url, genesisFile, client, newAccount }) {
       const [list, links] = [validatorsFromGenesis(await readFile(genesisFile)), await client.epochLinks()];
       const { id, status, height, transaction } = verifyReceipt(file, list, links);
       assert.deepEqual([id, status, height, transaction.amount], [receipt.id, 'Applied', receipt.height, 5n]);
-      assert.throws(() => verifyReceipt(file, list, links.slice(1).concat('00')), { reason: 'InvalidLink' });
+      assert.deepEqual(await client.validatorChanges(), links.slice(0, 1));
+      assert.throws(() => verifyReceipt(file, list, ['00', ...links]), { reason: 'InvalidLink' });
       assert.throws(() => verifyReceipt(file.replace('"outcome":0', '"outcome":3'), list), { reason: 'InvalidProof' });
     },
   };

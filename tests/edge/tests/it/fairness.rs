@@ -15,12 +15,12 @@ use tonic::Code;
 use crate::gateway::{Edge, ISSUER};
 
 /// Returns exclusive use of a gateway with one node, which therefore serves all users.
-async fn edge() -> MutexGuard<'static, Edge> {
+pub(crate) async fn edge() -> MutexGuard<'static, Edge> {
     static EDGE: OnceLock<Mutex<Edge>> = OnceLock::new();
     EDGE.get_or_init(|| Mutex::new(Edge::with_nodes(1, 1, 100_000))).lock().await
 }
 
-fn bearer(edge: &Edge, user: &str) -> String {
+pub(crate) fn bearer(edge: &Edge, user: &str) -> String {
     format!("Bearer {}", edge.key.sign(&claims(ISSUER, user)))
 }
 
@@ -34,7 +34,7 @@ async fn send(edge: &Edge, user: &str, path: &str, number: usize) -> TcpStream {
     stream
 }
 
-async fn status(stream: &mut TcpStream) -> u16 {
+pub(crate) async fn status(stream: &mut TcpStream) -> u16 {
     let mut line = [0; 12];
     tokio::time::timeout(HANG_TIMEOUT, stream.read_exact(&mut line)).await.unwrap().unwrap();
     str::from_utf8(&line[9..]).unwrap().parse().unwrap()

@@ -127,14 +127,23 @@ fn a_receipt_verifies_with_the_network_stopped_and_a_changed_one_does_not() {
     ]);
     let receipt = save(&devnet, "receipt.json", &["proof", "export", paid["id"].as_str().unwrap()]);
     let links = save(&devnet, "links.txt", &["proof", "links"]);
+    let changes = save(&devnet, "changes.txt", &["proof", "links", "--changes-only"]);
+    let advanced = save(&devnet, "advanced.json", &["proof", "advance", "--genesis", &genesis]);
+    let text = |path| fs::read_to_string(path).unwrap();
+    assert_eq!(text(&changes).trim(), text(&links).lines().next().unwrap());
+    assert_eq!(serde_json::from_str::<Value>(&text(&advanced)).unwrap()["epoch"], 1);
     drop(traffic);
     devnet.stop(0);
 
     let check =
         |file: &str, trust: &[&str]| run(&[&["proof", "check", "--offline", file, "-o", "json"], trust].concat());
-    for trust in [["--genesis", &genesis], ["--validators", &list]] {
-        let shown: Value =
-            serde_json::from_str(&check(&receipt, &[&trust[..], &["--links", &links]].concat()).unwrap()).unwrap();
+    for trust in [
+        &["--genesis", &genesis, "--links", &links][..],
+        &["--genesis", &genesis, "--links", &changes],
+        &["--validators", &list, "--links", &links],
+        &["--validators", &advanced],
+    ] {
+        let shown: Value = serde_json::from_str(&check(&receipt, trust).unwrap()).unwrap();
         let proven = ["status", "amount", "recipient", "height"].map(|field| &shown[field]);
         assert_eq!(proven, [&json!("Applied"), &json!("250"), &json!(to), &paid["height"]]);
         assert!(shown["epoch"].as_u64() > Some(1), "{shown}");

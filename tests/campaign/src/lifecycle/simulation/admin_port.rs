@@ -102,7 +102,7 @@ impl Ledger for AdminPort {
     async fn get_epoch_links(&self, request: Request<v1::GetEpochLinksRequest>) -> Reply<v1::GetEpochLinksResponse> {
         self.reply(|chain, _, _| {
             let links = chain.links.iter().skip(request.get_ref().from as usize).take(LINKS_MAX);
-            Some(v1::GetEpochLinksResponse { links: links.cloned().collect() })
+            Some(v1::GetEpochLinksResponse { links: links.cloned().collect(), next: None })
         })
     }
 
