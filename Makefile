@@ -133,10 +133,10 @@ test-edge: binaries ## Test the gateway with a real Envoy, rate-limit service, R
 	@scripts/step.sh test-edge tests/with.sh edge hydra nginx -- tests/cargo-test.sh --test edge -- --include-ignored --skip sdks::
 
 .PHONY: test-sdks
-test-sdks: binaries ## Test the SDKs: installed from packages, in a browser, with an HSM, and with 1,000 payments under faults
-	@scripts/step.sh test-typescript tests/with.sh browser nodejs -- tests/npm.sh test test:slow
-	@scripts/step.sh test-python tests/with.sh browser -- sdk/python/test.sh all
-	@tests/with.sh edge nodejs python -- tests/cargo-test.sh --test edge -- --ignored --nocapture --test-threads 1 sdks::
+test-sdks: binaries ## Test the SDKs: installed from packages, in a browser, with an HSM, and as replicas under faults
+	@scripts/step.sh test-typescript tests/with.sh browser nodejs postgres -- tests/npm.sh test test:slow
+	@scripts/step.sh test-python tests/with.sh browser postgres -- sdk/python/test.sh all
+	@tests/with.sh edge postgres nodejs python -- tests/cargo-test.sh --test edge -- --ignored --nocapture --test-threads 1 sdks::
 
 .PHONY: test-compiled
 test-compiled: setup ## Run the node's tests with RocksDB and the allocator compiled, as in the release image
@@ -368,6 +368,17 @@ bench-edge: build-dist ## Measure the latency that full nodes and gateways add a
 	@scripts/step.sh build-bench-edge $(BUILD_DIST) --bin bizra-bench-edge
 	@BIZRA_EDGE_BIN=$$(tests/edge/build.sh) $(DIST)/bizra-bench-edge --node $(DIST)/bizra-node $(if $(RATE),--rate $(RATE)) \
 		$(if $(filter signed,$(MODE)),--signed)
+
+.PHONY: bench-sdks
+bench-sdks: PROFILE = dist
+bench-sdks: BUILT = $(CARGO_TARGET_DIR)/$(PROFILE:dev=debug)
+bench-sdks: setup ## Compare the SDKs with b9989e2c through a gateway, and open large stores (PARTS=limited,lifted,opening, SDKS=rust,python,typescript, RUNS=3, PAYMENTS=6000; PROFILE=dev builds faster); JSON in target/bench/
+	@scripts/step.sh build-bench-sdks cargo build --profile $(PROFILE) --locked --workspace --bin=bizra-{node,worker,bench-sdks}
+	@scripts/step.sh build-typescript tests/with.sh nodejs -- tests/npm.sh build
+	@scripts/step.sh build-released-sdks tests/with.sh nodejs -- scripts/released-sdks.sh b9989e2c $(PROFILE)
+	@BIZRA_NODE_BINARY=$(BUILT)/bizra-node tests/with.sh edge postgres nodejs python -- $(BUILT)/bizra-bench-sdks \
+		--released "$$(scripts/released-sdks.sh b9989e2c $(PROFILE))" $(if $(PARTS),--parts $(PARTS)) \
+		$(if $(SDKS),--sdks $(SDKS)) $(if $(RUNS),--runs $(RUNS)) $(if $(PAYMENTS),--payments $(PAYMENTS))
 
 .PHONY: bench-projections
 bench-projections: build-dist ## Measure how fast TRANSACTIONS=200000 reach PostgreSQL and Kafka, against plain COPY and a plain producer; JSON in target/bench/

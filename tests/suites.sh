@@ -73,8 +73,8 @@ shard_core() {
     step site make docs
     unprivileged_steps --include-ignored
     tooling_steps
-    step sdk-typescript-installed tests/with.sh bizra-node browser nodejs -- tests/npm.sh test:slow
-    step sdk-python tests/with.sh bizra-node browser -- sdk/python/test.sh all
+    step sdk-typescript-installed tests/with.sh bizra-node browser nodejs postgres -- tests/npm.sh test:slow
+    step sdk-python tests/with.sh bizra-node browser postgres -- sdk/python/test.sh all
     step doc-tests cargo test --locked --workspace --doc
 }
 
@@ -124,7 +124,10 @@ shard_newest() {
 }
 
 shard_edge() {
-    rust_step edge tests/with.sh "${product[@]}" edge hydra nginx nodejs python -- $cargo_test --test edge -- --include-ignored
+    rust_step edge tests/with.sh "${product[@]}" edge hydra nginx -- $cargo_test --test edge -- --include-ignored --skip sdks::
+    step build-typescript tests/with.sh nodejs -- tests/npm.sh build
+    rust_step edge-sdks tests/with.sh bizra-node edge postgres nodejs python -- \
+        $cargo_test --test edge -- --include-ignored --test-threads 1 sdks::
     rust_step monitoring tests/with.sh "${product[@]}" edge postgres prometheus jaeger -- $cargo_test --test monitoring -- --include-ignored
     # The smaller scenario runs on IPv6.
     rust_step e2e-gateway tests/e2e/test.sh all gateway:: --skip gateway::payments

@@ -15,9 +15,9 @@ pub(crate) const DEFAULT_MODE: u32 = 0o666;
 pub fn replace_file(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     let temporary = path.with_added_extension("new");
     let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&temporary)?;
-    file.write_all(content)?;
-    file.sync_all()?;
-    fs::rename(&temporary, path)
+    let replaced = file.write_all(content).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&temporary, path));
+    // A partial file would keep a full volume full.
+    replaced.inspect_err(|_| drop(fs::remove_file(&temporary)))
 }
 
 /// Makes a directory's entries durable.

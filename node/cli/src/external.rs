@@ -14,12 +14,12 @@ use serde_json::{Value, json};
 
 use super::client::NodeArgs;
 use super::output::OutputArgs;
-use super::signing::SigningArgs;
-use super::submission::SubmissionArgs;
+use super::preparation::Preparation;
 use super::termination::CliError;
+use super::terms::TermsArgs;
 use super::transaction::{print_signed, read_signed};
 use super::transfer::TransferArgs;
-use super::{description, files, owner_key};
+use super::{address, description, files, owner_key};
 use bizra_node::hexadecimal;
 
 /// Arguments of `tx prepare`.
@@ -37,16 +37,9 @@ pub struct PrepareArgs {
     /// Output file for the bytes to sign. An existing file is not overwritten.
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
-    /// Fee, in base units.
-    #[arg(long, default_value_t = 0)]
-    pub fee: u64,
-    /// Nonce of the sender. By default, it is read from the chain.
-    #[arg(long)]
-    pub nonce: Option<u64>,
-    /// Number of blocks until the transaction expires. A busy chain produces 40 per second. A payment of the coin
-    /// that only the original key signs allows at most 100,000.
-    #[arg(long, value_name = "COUNT", default_value_t = 90_000, value_parser = clap::value_parser!(u64).range(1..))]
-    pub expiry_blocks: u64,
+    /// The fee, nonce, expiry and sponsor.
+    #[command(flatten)]
+    pub terms: TermsArgs,
     /// The node to query.
     #[command(flatten)]
     pub node: NodeArgs,
@@ -83,11 +76,12 @@ pub struct AttachArgs {
 
 impl PrepareArgs {
     pub(super) async fn run(self) -> Result<(), CliError> {
-        let Self { from, signer, transfer, out, fee, nonce, expiry_blocks, node, output } = self;
-        let (signing, prepare) = (SigningArgs { key: Vec::new(), from: Some(from) }, Some(out));
-        let submission =
-            SubmissionArgs { fee, signing, nonce, expiry_blocks, wait: None, prepare, signer, node, output };
-        transfer.submit(submission).await
+        let account = address::parse(&self.from)?;
+        let (action, client) = (self.transfer.action(account)?, self.node.connect().await?);
+        address::warn_about_recipient(self.transfer.to.as_deref(), Some(&client)).await;
+        Preparation { account, action, terms: &self.terms, signers: &self.signer }
+            .write(&client, &self.out, self.output)
+            .await
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use bizra_client::{Client, SignerError, SigningContext};
+use bizra_client::{Client, Signer, SignerError, SigningContext, Wallet, WalletBuilder, WalletOptions};
 use bizra_transaction::{Address, AnyAction, Instruction, KeyList};
 use bytes::Bytes;
 use clap::Args;
@@ -25,28 +25,50 @@ pub struct SigningArgs {
     pub from: Option<String>,
 }
 
-/// A sender, and the open key files that sign for it.
+/// An account, and the open key files that sign for it and for its sponsor.
 pub(super) struct Keyring {
+    pub(super) account: Address,
+    /// The sponsor, or else the account.
     pub(super) sender: Address,
     keys: BTreeMap<Address, OwnerKey>,
 }
 
 impl SigningArgs {
     /// Reads each key file once, so it may be a pipe.
-    pub(super) fn open(&self) -> Result<Keyring, CliError> {
+    pub(super) fn open(&self, sponsor: Option<&str>) -> Result<Keyring, CliError> {
         let open = |path: &PathBuf| OwnerKey::open(path).map(|owner| (owner_key::address(&owner.key), owner));
-        let keys: BTreeMap<_, _> = self.key.iter().map(open).collect::<Result<_, _>>()?;
-        let sender = match (&self.from, keys.keys().next()) {
+        let mut keys: BTreeMap<_, _> = self.key.iter().map(open).collect::<Result<_, _>>()?;
+        let account = match (&self.from, keys.keys().next()) {
             (Some(text), _) => address::parse(text)?,
             (None, Some(only)) if keys.len() == 1 => *only,
             // A guess could spend a co-signer's own funds.
             (None, _) => return Err(CliError::failed("with several keys, name the sending account with --from")),
         };
-        Ok(Keyring { sender, keys })
+        let (sender, key) = sponsor.map(sponsor_of).transpose()?.unwrap_or((account, None));
+        keys.extend(key.map(|key| (sender, key)));
+        Ok(Keyring { account, sender, keys })
     }
 }
 
+/// Reads the value of `--sponsor`, which is an address or a key file.
+pub(super) fn sponsor_of(text: &str) -> Result<(Address, Option<OwnerKey>), CliError> {
+    if text.starts_with("bizra1") && !text.contains('.') || text.parse::<Address>().is_ok() {
+        return Ok((address::parse(text)?, None));
+    }
+    let owner = OwnerKey::open(text.as_ref())?;
+    Ok((owner_key::address(&owner.key), Some(owner)))
+}
+
 impl Keyring {
+    /// Begins a wallet in which all keys sign.
+    pub(super) fn wallet(&self, client: Client) -> Result<WalletBuilder, CliError> {
+        let signers: Vec<_> = self.keys.values().map(|owner| Signer::from(owner.key)).collect();
+        let first = signers.first().cloned().ok_or_else(|| CliError::failed("specify a key with --key"))?;
+        let options = WalletOptions { account: Some(self.account), ..WalletOptions::default() };
+        let builder = Wallet::builder(client, first).options(options).sponsor(self.sender, signers);
+        Ok(builder.min_height(self.noted_height()).trust_agreement())
+    }
+
     pub(super) fn sign(&self, context: &SigningContext, action: &AnyAction<'_>) -> Result<Bytes, SignerError> {
         let (signers, keys): (Vec<_>, Vec<_>) = self.keys.iter().map(|(signer, owner)| (*signer, &owner.key)).unzip();
         Ok(context.prepare(self.sender, &signers, action)?.sign_all(&keys)?)
@@ -64,7 +86,7 @@ impl Keyring {
         self.keys.values().for_each(|key| key.note_height(height));
     }
 
-    pub(super) fn noted_height(&self) -> u64 {
+    fn noted_height(&self) -> u64 {
         self.keys.values().map(OwnerKey::noted_height).max().unwrap_or(0)
     }
 }
@@ -74,6 +96,7 @@ impl Keyring {
 pub(super) async fn choose_signers(
     client: &Client,
     sender: Address,
+    sponsor: Option<Address>,
     action: &AnyAction<'_>,
     named: &[Address],
 ) -> Result<Vec<Address>, CliError> {
@@ -89,7 +112,7 @@ pub(super) async fn choose_signers(
         let need = format!("{account} needs {threshold} of the {count} keys that `keys show` lists");
         if named.is_empty() && usize::from(threshold) < count {
             return Err(CliError::Failed(format!("{need}; name every key that will sign with --signer")));
-        } else if named.is_empty() {
+        } else if named.is_empty() || sponsor == Some(party) && usize::from(threshold) == count {
             signers.extend(current.keys());
         } else if !current.accepts(named) {
             // The transaction may be meant for after a key change.

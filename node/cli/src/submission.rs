@@ -1,49 +1,49 @@
 //! Signs and submits a transaction of any kind.
 //!
-//! An account's transactions are applied in nonce order, one per nonce. Without `--nonce`, the command chooses the
-//! nonce and waits until its transaction is final, so that the next command can read its nonce from the chain. It
-//! follows the retry rule: it resends the same bytes, and moves to another nonce only if several nodes agree.
+//! Without `--nonce`, a wallet chooses the nonce and delivers the transaction until it is final, so that the next command
+//! can read its nonce from the chain. With `--id`, that wallet has a store.
 
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::path::PathBuf;
+use std::time::Duration;
 
-use bizra_client::{Agreement, Client, ClientError, Outcome, SigningContext, random_expiry};
-use bizra_ledger::retry::Claim;
-use bizra_proto::v1;
-use bizra_transaction::{Address, AnyAction, Instruction, Terms, TransactionId};
-use bytes::Bytes;
+use bizra_client::{Blocker, Client, PayError, PaymentState, PaymentStatus, Request, sponsored};
+use bizra_ledger::retry::Response;
+use bizra_transaction::{Address, AnyAction, Instruction};
 use clap::Args;
 
+use super::address;
 use super::client::NodeArgs;
 use super::output::OutputArgs;
+use super::preparation::Preparation;
 use super::receipt::Receipt;
-use super::signing::{Keyring, SigningArgs, choose_signers};
+use super::signed::{Signed, key_advice, retry_advice};
+use super::signing::{Keyring, SigningArgs};
 use super::termination::CliError;
+use super::terms::{EXPIRY_BLOCKS, TermsArgs};
 use super::transfer::check_recipients;
-use super::{address, description, files};
-use bizra_node::mempool::Rejection;
-use bizra_node::state::Failure;
+use super::wallet::StoreArgs;
 
 /// Default wait for finality. Finality takes about 50 ms, or seconds while a leader is down.
 const FINALITY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pause before resending while another transaction with the nonce is pending.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// The shortest wait, in which a wallet submits a transaction and learns the node's response.
+const SUBMISSION_TIME: Duration = Duration::from_secs(3);
 
 /// How a transaction is signed and submitted.
 #[derive(Args, Clone, Debug)]
 pub struct SubmissionArgs {
-    /// Fee, in base units.
-    #[arg(long, default_value_t = 0)]
-    pub fee: u64,
     /// The sender and its keys.
     #[command(flatten)]
     pub signing: SigningArgs,
-    /// Nonce of the sender. By default, it is read from the chain. Only one transaction can be executed for each nonce.
-    #[arg(long)]
-    pub nonce: Option<u64>,
-    /// Maximum number of blocks until the transaction expires.
-    #[arg(long, value_name = "COUNT", default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]
-    pub expiry_blocks: u64,
+    /// Your name for the transaction, such as an order number. Repeating the command with the same ID and store shows
+    /// the first outcome, and never executes it twice.
+    #[arg(long, conflicts_with_all = ["nonce", "prepare"])]
+    pub id: Option<String>,
+    /// The store of IDs.
+    #[command(flatten)]
+    pub store: StoreArgs,
+    /// The fee, nonce, expiry and sponsor.
+    #[command(flatten)]
+    pub terms: TermsArgs,
     /// Wait up to this many seconds for the transaction to be finalized, and show its height.
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = super::WAIT_SECONDS)]
     pub wait: Option<u64>,
@@ -59,73 +59,6 @@ pub struct SubmissionArgs {
     /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
-}
-
-/// A signed transaction.
-pub(super) struct Signed {
-    bytes: Bytes,
-    id: TransactionId,
-    /// How to retry without paying twice.
-    retry: String,
-}
-
-impl Signed {
-    pub(super) fn new(bytes: Bytes, retry: String) -> Self {
-        Self { id: TransactionId::of(&bytes), bytes, retry }
-    }
-
-    fn unknown_outcome(&self, what: &str, error: &ClientError) -> CliError {
-        let Self { id, retry, .. } = self;
-        CliError::Failed(format!(
-            "{what} ({error}). It may still be executed; check with `tx get {id} --wait`. To retry, {retry}, so that it \
-             cannot be executed twice"
-        ))
-    }
-
-    pub(super) fn rejected(&self, v1::Admission { rejection, message, .. }: &v1::Admission) -> CliError {
-        let Self { id, retry, .. } = self;
-        let advice = if Claim::of_rejection(rejection) == Claim::Void {
-            format!(
-                "This is the answer of one node. Before you run the command again, confirm with `tx get {id}` on \
-                 another node that it has no receipt, or list several nodes in --node"
-            )
-        } else {
-            format!("To retry transaction {id}, {retry}, so that it cannot be executed twice")
-        };
-        let keys = if rejection == "Unauthorized" {
-            "Name the account with --from, and sign with enough of the keys that `keys show` lists. "
-        } else {
-            ""
-        };
-        CliError::Failed(format!("{rejection}: {message}. {keys}{advice}"))
-    }
-
-    /// Submits the transaction, and returns its rejection if there is one.
-    pub(super) async fn submit(&self, client: &Client) -> Result<Option<v1::Admission>, CliError> {
-        let rejection = client.submit_one(&self.bytes).await;
-        rejection.map_err(|error| self.unknown_outcome("the outcome of the submission is unknown", &error))
-    }
-
-    /// Resends the admitted transaction until the node states an outcome.
-    pub(super) async fn outcome(
-        &self,
-        client: &Client,
-        timeout: Duration,
-        output: OutputArgs,
-    ) -> Result<Outcome, CliError> {
-        client.outcome(&self.bytes, timeout).await.or_else(|error| {
-            Receipt::admitted(&self.id).print(output)?;
-            Err(self.unknown_outcome("the transaction is admitted but not known to be final", &error))
-        })
-    }
-}
-
-/// Returns true if the node claims that another transaction used the nonce.
-fn lost_its_nonce(outcome: &Outcome) -> bool {
-    match outcome {
-        Outcome::Rejected(admission) => Claim::of_rejection(&admission.rejection) == Claim::Void,
-        Outcome::Finalized(receipt) => receipt.failure.as_deref() == Some(Failure::BadNonce.reason()),
-    }
 }
 
 impl SubmissionArgs {
@@ -156,92 +89,106 @@ impl SubmissionArgs {
             address::warn_about_recipient(recipient, Some(&client)).await;
             Ok::<_, CliError>(client)
         };
-        if let Some((file, sender)) = self.prepare.as_ref().zip(self.signing.from.as_ref()) {
-            let sender = address::parse(sender)?;
-            return self.write_prepared(sender, &build(sender)?, &connect.await?, file).await;
+        if let Some((file, account)) = self.prepare.as_ref().zip(self.signing.from.as_ref()) {
+            let account = address::parse(account)?;
+            let preparation =
+                Preparation { account, action: build(account)?, terms: &self.terms, signers: &self.signer };
+            return preparation.write(&connect.await?, file, self.output).await;
         }
-        let keys = self.signing.open()?;
-        let (action, client) = (build(keys.sender)?, connect.await?);
-        if self.nonce.is_none() {
-            keys.lock().await?;
-        }
-        let start = Instant::now();
-        let receipt = loop {
-            let context = self.context(&client, &keys).await?;
-            let (terms, bytes) = (context.terms, keys.sign(&context, &action).map_err(CliError::failed)?);
-            let signed = Signed::new(bytes, format!("use `--nonce {}`", terms.nonce));
-            let outcome = match self.admit(&client, &signed, terms.nonce).await? {
-                Some(rejection) => Outcome::Rejected(rejection),
-                None if self.wait.is_none() && self.nonce.is_some() => {
-                    return Receipt::admitted(&signed.id).print(self.output);
-                }
-                None => {
-                    signed
-                        .outcome(&client, self.wait.map_or(FINALITY_TIMEOUT, Duration::from_secs), self.output)
-                        .await?
-                }
-            };
-            // Another process sends with a copy of the key, or the node lies.
-            if self.nonce.is_none() && lost_its_nonce(&outcome) {
-                match client.agreement(&signed.bytes).await {
-                    Some(Agreement::Applied(receipt)) => break receipt,
-                    Some(Agreement::NotApplied) if start.elapsed() < FINALITY_TIMEOUT => continue,
-                    Some(Agreement::NotApplied) | None => {}
-                }
-            }
-            match outcome {
-                Outcome::Rejected(admission) => return Err(signed.rejected(&admission)),
-                Outcome::Finalized(receipt) => break receipt,
-            }
+        let keys = self.signing.open(self.terms.sponsor.as_deref())?;
+        let action = sponsored(build(keys.account)?, keys.account, keys.sender).map_err(CliError::failed)?;
+        let client = connect.await?;
+        let receipt = if let Some(nonce) = self.terms.nonce {
+            let context = self.terms.context(&client, keys.sender, &action, EXPIRY_BLOCKS).await?;
+            let bytes = keys.sign(&context, &action).map_err(CliError::failed)?;
+            let signed = Signed { bytes, resend: format!("use `--nonce {nonce}`") };
+            let receipt = signed.submit(&client, self.wait.map(Duration::from_secs), self.output).await?;
+            let Some(receipt) = receipt else { return Ok(()) };
+            receipt
+        } else {
+            self.execute(&client, &keys, action.clone()).await?
         };
         keys.note_height(receipt.height);
         // Without `--wait`, scripts expect `Admitted` as the only success status of the kinds of format 1.
-        let is_shown = self.wait.is_some() || receipt.failure.is_some() || matches!(action, AnyAction::Atomic { .. });
+        let is_shown = self.wait.is_some()
+            || self.id.is_some()
+            || receipt.failure.is_some()
+            || matches!(action, AnyAction::Atomic { .. });
         if is_shown { Receipt::finalized(receipt, &client).await } else { Receipt::admitted(&receipt.id) }
             .print(self.output)
     }
 
-    /// Writes the bytes to sign, and describes them.
-    async fn write_prepared(
+    /// Gives the action to a wallet, and returns its receipt, which may state a failure.
+    async fn execute(
         &self,
-        sender: Address,
-        action: &AnyAction<'_>,
         client: &Client,
-        file: &Path,
-    ) -> Result<(), CliError> {
-        let mut context = client.context(sender, self.expiry_blocks).await?;
-        context.terms = Terms { nonce: self.nonce.unwrap_or(context.terms.nonce), fee: self.fee, ..context.terms };
-        let signers = choose_signers(client, sender, action, &self.signer).await?;
-        let unsigned = context.prepare(sender, &signers, action).map_err(CliError::failed)?;
-        files::create(file, unsigned.message())?;
-        description::print(&unsigned.decode().map_err(CliError::failed)?, Vec::new(), self.output)
-    }
-
-    async fn context(&self, client: &Client, keys: &Keyring) -> Result<SigningContext, CliError> {
-        let chain = client.chain().await?;
-        let (nonce, expiry_blocks) = if let Some(nonce) = self.nonce {
-            (nonce, self.expiry_blocks)
-        } else {
-            let account = client.recent_account(keys.sender, keys.noted_height()).await?;
-            // Older nodes do not report `next_nonce`.
-            (account.next_nonce.max(account.nonce), random_expiry(self.expiry_blocks).map_err(CliError::failed)?)
+        keys: &Keyring,
+        action: AnyAction<'_>,
+    ) -> Result<bizra_client::Receipt, CliError> {
+        keys.lock().await?;
+        let builder = keys.wallet(client.clone())?.expiry_blocks(self.terms.expiry_blocks.unwrap_or(EXPIRY_BLOCKS));
+        let has_store = self.id.is_some() || self.store.store.is_some();
+        // Without a store, no later payment waits for the nonce.
+        let builder =
+            if has_store { builder.store(self.store.open(&self.signing).await?) } else { builder.keep_refused() };
+        let wallet = builder.start_with_first_call().open().await.map_err(CliError::failed)?;
+        let id = match &self.id {
+            Some(id) => id.clone(),
+            None => format!("command-{:016x}", getrandom::u64().map_err(CliError::failed)?),
         };
-        let expiry_height = chain.finalized_height.saturating_add(expiry_blocks);
-        let terms = Terms { chain: Client::chain_id(&chain)?, nonce, fee: self.fee, expiry_height };
-        Ok(SigningContext { terms, genesis_hash: Client::genesis_hash(&chain) })
+        let mut request = Request::from(action);
+        (request.id, request.fee) = (Some(id.clone()), self.terms.fee);
+        request.timeout = Some(self.wait.map_or(FINALITY_TIMEOUT, Duration::from_secs).max(SUBMISSION_TIME));
+        let result = wallet.execute(request).await;
+        wallet.close().await;
+        let error = match result {
+            Err(error @ (PayError::NotApplied { .. } | PayError::OutcomeUnknown { .. })) => error,
+            result => return result.map_err(CliError::failed),
+        };
+        match wallet.status(&id).await {
+            Ok(Some(status)) => self.explain(status, has_store.then_some(&id)),
+            Ok(None) if !has_store => {
+                Err(CliError::failed("nothing was sent, because the node did not respond in time"))
+            }
+            _ => Err(CliError::failed(error)),
+        }
     }
 
-    /// Submits the transaction, and returns its rejection. A nonce that this command chose waits for a pending rival.
-    async fn admit(&self, client: &Client, signed: &Signed, nonce: u64) -> Result<Option<v1::Admission>, CliError> {
-        let (deadline, taken) = (Instant::now() + FINALITY_TIMEOUT, Rejection::NonceTaken { nonce }.reason());
-        loop {
-            let rejection = signed.submit(client).await?;
-            let has_rival = rejection.as_ref().is_some_and(|admission| admission.rejection == taken);
-            if !has_rival || self.nonce.is_some() || Instant::now() >= deadline {
-                return Ok(rejection);
+    /// Returns the receipt of an unsuccessful call, or else an error that says how to retry safely.
+    fn explain(&self, status: PaymentStatus, stored_id: Option<&str>) -> Result<bizra_client::Receipt, CliError> {
+        let signed = status.transactions.last().zip(status.nonce);
+        let cause = match status.state {
+            PaymentState::Applied(receipt) | PaymentState::NotApplied { receipt: Some(receipt), .. } => {
+                return Ok(receipt);
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
+            PaymentState::NotApplied { reason, detail, .. } => {
+                let advice = match signed {
+                    Some((id, _)) if Response::of_rejection(&reason) == Response::NonceUsed => format!(
+                        ". This is the answer of one node. Before you pay again, confirm with `tx get {id}` on another \
+                         node that it has no receipt, or list several nodes in --node"
+                    ),
+                    _ if self.id.is_some() => ". This outcome is final; to try again, use a new --id".to_owned(),
+                    _ => String::new(),
+                };
+                return Err(CliError::Failed(format!("{reason}: {detail}{advice}")));
+            }
+            PaymentState::Open(Some(blocker)) if stored_id.is_some() => {
+                format!("{blocker}. {}", key_advice(&blocker.reason))
+            }
+            PaymentState::Open(Some(Blocker { reason, detail, .. })) => {
+                if let Some((id, _)) = signed.filter(|_| reason == "Pending") {
+                    Receipt::admitted(id).print(self.output)?;
+                }
+                format!("{reason}: {detail}. {}", key_advice(&reason))
+            }
+            PaymentState::Open(None) => "the outcome of the submission is unknown. ".to_owned(),
+            PaymentState::Unknown => "Pruned: the node no longer has the block that used the nonce. ".to_owned(),
+        };
+        let advice = match stored_id {
+            Some(id) => format!("It may still be executed. Repeat the command with --id {id:?}, or run `tx cancel`"),
+            None => signed.map(|(id, nonce)| retry_advice(*id, &format!("use `--nonce {nonce}`"))).unwrap_or_default(),
+        };
+        Err(CliError::Failed(cause + &advice))
     }
 }
 
@@ -252,8 +199,10 @@ mod lying_node_tests;
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+    use std::path::Path;
+
     use bizra_proto::ceremony::GenesisAccount;
-    use bizra_transaction::{ChainId, Transfer};
+    use bizra_transaction::{ChainId, TransactionId, Transfer};
     use futures::future::join_all;
 
     use super::*;
@@ -314,15 +263,5 @@ mod tests {
         let error = run(&node, &again).await.unwrap_err().to_string();
         assert!(error.starts_with("NonceTooLow"), "{error}");
         assert_eq!(client.account(Address([7; 32])).await.unwrap().balance, 1);
-    }
-
-    #[test]
-    fn only_a_used_nonce_and_an_expiry_claim_that_a_transaction_was_not_applied() {
-        let claim = |rejection: Rejection| Claim::of_rejection(rejection.reason());
-        assert_eq!(claim(Rejection::NonceTooLow { expected: 1 }), Claim::Void);
-        assert_eq!(claim(Rejection::Expired { expiry_height: 1 }), Claim::Expired);
-        for rejection in [Rejection::NonceTaken { nonce: 1 }, Rejection::Pruned { oldest: 1 }, Rejection::TimedOut] {
-            assert_eq!(claim(rejection), Claim::Undecided);
-        }
     }
 }

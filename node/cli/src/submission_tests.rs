@@ -3,8 +3,9 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use bizra_proto::v1;
 use bizra_proto::v1::ledger_server::{Ledger, LedgerServer};
-use bizra_transaction::Address;
+use bizra_transaction::{Address, TransactionId};
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -73,7 +74,7 @@ async fn a_lying_node_cannot_make_a_command_pay_twice() {
     let client = Client::connect(&node.grpc).await.unwrap();
     let others = format!(",{},{}", node.grpc, node.ledger_only);
     let cases =
-        [("NonceTaken", "", true), ("NonceTooLow", "", false), ("Expired", "", false), ("NonceTooLow", &*others, true)];
+        [("NonceTaken", "", true), ("NonceTooLow", "", false), ("Expired", "", true), ("NonceTooLow", &*others, true)];
     for (paid, (rejection, others, succeeds)) in (1..).zip(cases) {
         let incoming = TcpIncoming::bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let nodes = format!("{}{others}", incoming.local_addr().unwrap());

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bizra_client::{Outcome, SignerError, SigningContext};
+use bizra_client::{SignerError, SigningContext};
 use bizra_transaction::{ChainId, Terms, TransactionId};
 use bytes::Bytes;
 use clap::{Args, Subcommand};
@@ -13,10 +13,12 @@ use super::client::NodeArgs;
 use super::external::{AttachArgs, PrepareArgs, ShowArgs, print_signature};
 use super::output::OutputArgs;
 use super::receipt::Receipt;
+use super::signed::Signed;
 use super::signing::SigningArgs;
-use super::submission::{Signed, SubmissionArgs};
+use super::submission::SubmissionArgs;
 use super::termination::CliError;
 use super::transfer::TransferArgs;
+use super::wallet::{CancelArgs, StatusArgs};
 use super::{address, files};
 use bizra_node::configuration::LoadedGenesis;
 use bizra_node::hexadecimal;
@@ -47,6 +49,10 @@ pub enum TransactionAction {
     Submit(SubmitArgs),
     /// Show a finalized transaction.
     Get(GetArgs),
+    /// Show what the store knows about an ID, without a node.
+    Status(StatusArgs),
+    /// Stop the transaction with an ID, unless it was applied. The ID can never be used afterward.
+    Cancel(CancelArgs),
 }
 
 /// Arguments of `tx sign`.
@@ -142,6 +148,8 @@ impl TransactionCommand {
             TransactionAction::Show(arguments) => arguments.run(),
             TransactionAction::Attach(arguments) => arguments.run(),
             TransactionAction::Submit(arguments) => arguments.run().await,
+            TransactionAction::Status(arguments) => arguments.run().await,
+            TransactionAction::Cancel(arguments) => arguments.run().await,
             TransactionAction::Get(arguments) => arguments.run().await,
         }
     }
@@ -159,7 +167,7 @@ impl SignArgs {
             };
         let chain = ChainId::new(&name).ok_or_else(|| CliError::Failed(format!("{name:?} is not a valid chain ID")))?;
         let context = SigningContext { terms: Terms { chain, nonce, fee: self.fee, expiry_height }, genesis_hash };
-        let keys = self.signing.open()?;
+        let keys = self.signing.open(None)?;
         let signed = keys.sign(&context, &self.transfer.action(keys.sender)?).map_err(|error| match error {
             SignerError::NoGenesisHash => CliError::Failed(format!("{error}; use --genesis instead of --chain-id")),
             _ => CliError::failed(error),
@@ -171,15 +179,11 @@ impl SignArgs {
 
 impl SubmitArgs {
     async fn run(self) -> Result<(), CliError> {
-        let signed = Signed::new(read_signed(&self.file)?, "submit the same file".to_owned());
+        let signed = Signed { bytes: read_signed(&self.file)?, resend: "submit the same file".to_owned() };
         let client = self.node.connect().await?;
-        let outcome = match signed.submit(&client).await? {
-            Some(rejection) => Outcome::Rejected(rejection),
-            None => signed.outcome(&client, Duration::from_secs(self.wait), self.output).await?,
-        };
-        match outcome {
-            Outcome::Finalized(receipt) => Receipt::finalized(receipt, &client).await.print(self.output),
-            Outcome::Rejected(rejection) => Err(signed.rejected(&rejection)),
+        match signed.submit(&client, Some(Duration::from_secs(self.wait)), self.output).await? {
+            Some(receipt) => Receipt::finalized(receipt, &client).await.print(self.output),
+            None => Ok(()),
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use bizra_client::{action_from_json, payment_action};
-use bizra_transaction::{Address, AnyAction, AssetId, Instruction, PartyAction};
+use bizra_client::{action_from_json, keyless_recipient, payment_action};
+use bizra_transaction::{Address, AnyAction, AssetId, PartyAction};
 use clap::{ArgGroup, Args};
 use serde_json::Value;
 
@@ -59,15 +59,10 @@ fn read_actions(file: &Path, sender: Address) -> Result<Vec<PartyAction>, CliErr
 
 /// Rejects an atomic transaction that would send funds to an address without a key.
 pub(super) fn check_recipients(action: AnyAction<'_>) -> Result<AnyAction<'_>, CliError> {
-    let AnyAction::Atomic { actions, .. } = &action else { return Ok(action) };
-    for PartyAction { instruction, .. } in actions {
-        if let Instruction::Pay { recipient, .. }
-        | Instruction::Mint { recipient, .. }
-        | Instruction::Clawback { recipient, .. } = instruction
-            && !recipient.is_public_key()
-        {
-            return Err(CliError::Failed(format!("no key belongs to the recipient {recipient}; check it for typos")));
+    match keyless_recipient(&action) {
+        Some(recipient) => {
+            Err(CliError::Failed(format!("no key belongs to the recipient {recipient}; check it for typos")))
         }
+        None => Ok(action),
     }
-    Ok(action)
 }

@@ -1,4 +1,4 @@
-//! The retry rule, as the decisions of a node ([`Evidence::standing`]) and of a client ([`Payment::next`]).
+//! The retry rule, as the decisions of a node ([`Evidence::standing`]) and of a client ([`decide`]).
 //!
 //! Resending the same bytes is always safe, and so is signing again with the same nonce. A node states that a
 //! transaction was not applied and never will be only if its own ledger proves it. A client moves a payment to another
@@ -55,96 +55,170 @@ impl Evidence {
     }
 }
 
-/// What a node's response claims about a transaction. The node may be lying.
+/// What a node states about one signed version of a payment. The node may be lying.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Claim {
+pub enum Response {
+    /// The client did not submit this version.
+    Unsent,
     /// It has a receipt and took effect.
     Applied,
-    /// It has a `Failed` receipt, or another transaction used its nonce.
-    Void,
+    /// It has a `Failed` receipt.
+    Failed,
+    /// It was admitted, or the same bytes may be admitted later.
+    Pending,
+    /// Another transaction used its nonce.
+    NonceUsed,
+    /// Its nonce was used in a block that the node does not have.
+    Pruned,
+    /// An earlier nonce is missing.
+    Gap,
     /// It expired, and its nonce is unused.
     Expired,
-    /// The response does not settle the outcome.
-    Undecided,
+    /// Its expiry height is too far ahead.
+    ExpiryTooFar,
+    /// Its fee is below the minimum.
+    FeeTooLow,
+    /// Its signers may not act for the sender. That can change, so it may still be applied.
+    Unauthorized,
+    /// The node is on another chain.
+    WrongChain,
+    /// Signing it again would not help.
+    Refused,
 }
 
-impl Claim {
-    /// Interprets the reason of a rejection.
+impl Response {
+    /// The meaning of each rejection other than [`Self::Pending`].
+    pub const REJECTIONS: [(&str, Self); 22] = [
+        ("NonceTooLow", Self::NonceUsed),
+        ("Pruned", Self::Pruned),
+        ("NonceTooHigh", Self::Gap),
+        ("Expired", Self::Expired),
+        ("ExpiryTooFar", Self::ExpiryTooFar),
+        ("FeeTooLow", Self::FeeTooLow),
+        ("Unauthorized", Self::Unauthorized),
+        ("WrongChain", Self::WrongChain),
+        ("InsufficientBalance", Self::Refused),
+        ("UnknownSender", Self::Refused),
+        ("InvalidSignature", Self::Refused),
+        ("InvalidProof", Self::Refused),
+        ("SmallOrderSender", Self::Refused),
+        ("TooLarge", Self::Refused),
+        ("Truncated", Self::Refused),
+        ("TrailingBytes", Self::Refused),
+        ("UnknownVersion", Self::Refused),
+        ("UnknownKind", Self::Refused),
+        ("MalformedChainId", Self::Refused),
+        ("MalformedBody", Self::Refused),
+        ("ZeroExpiryHeight", Self::Refused),
+        ("MemoTooLong", Self::Refused),
+    ];
+
+    /// Interprets a rejection. A reason that a later node adds is [`Self::Pending`], because resending is always safe.
     pub fn of_rejection(reason: &str) -> Self {
-        match reason {
-            "NonceTooLow" => Self::Void,
-            "NonceTaken" if planted(Bug::PendingRivalWins) => Self::Void,
-            "Expired" => Self::Expired,
-            _ => Self::Undecided,
+        if reason == "NonceTaken" && planted(Bug::PendingRivalWins) {
+            return Self::NonceUsed;
         }
+        Self::REJECTIONS.iter().find(|(name, _)| *name == reason).map_or(Self::Pending, |(_, response)| *response)
     }
+
+    /// True if no version can be executed anymore, so that the payment does not hold up later nonces.
+    pub fn is_past(self) -> bool {
+        matches!(self, Self::Applied | Self::Failed | Self::NonceUsed | Self::Pruned)
+    }
+}
+
+/// What the client knows about a payment's newest version.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "the independent inputs of a decision table")]
+pub struct Situation {
+    /// The responses for all lower nonces are [past](Response::is_past). Otherwise, those may have caused a rejection.
+    pub is_first: bool,
+    /// The version is a cancellation.
+    pub is_cancellation: bool,
+    /// The caller chose the payment's fee.
+    pub has_fixed_fee: bool,
+    /// The client has the keys for another version.
+    pub can_sign: bool,
 }
 
 /// What a client does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NextStep {
-    /// Resend the same bytes, preferably to another node.
+pub enum Step {
+    /// Submit the newest version again.
     Resend,
-    /// Sign the payment with the same nonce and a later expiry height, and call [`Payment::add_version`].
-    Extend,
-    /// The payment was applied.
-    Applied,
-    /// The payment was not applied and never will be. It may be signed with another nonce, as a new [`Payment`].
-    NotApplied,
+    /// Submit all versions, to learn which one used the nonce.
+    AskAll,
+    /// The receipt of the version at this position is the outcome.
+    Finalized(usize),
+    /// Another transaction used the nonce. The payment was not applied and never will be.
+    Superseded,
+    /// The nonce is used, and this node cannot tell by which transaction.
+    Unknown,
+    /// Sign the newest version again with the same nonce, and the current height, minimum fee and keys.
+    Renew,
+    /// Sign a transaction without effect with the same nonce, so that later nonces can proceed.
+    Cancel,
+    /// Submit the transactions with lower nonces.
+    FillGap,
+    /// Only the user can remove the cause. The payment may still be applied.
+    Blocked,
 }
 
-/// The nodes that have made each claim about one signed transaction.
-#[derive(Clone, Debug, Default)]
-struct Version {
+/// Decides a payment's next step from one node's responses to its versions, which have one nonce, oldest first.
+pub fn decide(responses: &[Response], situation: Situation) -> Step {
+    use Response::{
+        Applied, Expired, ExpiryTooFar, Failed, FeeTooLow, Gap, NonceUsed, Pending, Pruned, Refused, Unauthorized,
+        Unsent, WrongChain,
+    };
+    let Situation { is_first, is_cancellation, has_fixed_fee, can_sign } = situation;
+    let find = |wanted| responses.iter().rposition(|response| *response == wanted);
+    let are_all = |allowed: &[Response]| responses.iter().all(|response| allowed.contains(response));
+    if let Some(version) = find(Applied) {
+        return Step::Finalized(version);
+    }
+    match responses.last().copied().unwrap_or(Unsent) {
+        NonceUsed if planted(Bug::EarlierVersionIgnored) => Step::Superseded,
+        Failed | NonceUsed | Pruned => match find(Failed) {
+            _ if responses.contains(&Unsent) => Step::AskAll,
+            // Before protocol version 3, a failed transaction leaves its nonce to the other versions.
+            Some(version) if are_all(&[Failed, NonceUsed, Expired]) => Step::Finalized(version),
+            _ if are_all(&[NonceUsed]) => Step::Superseded,
+            // A node checks a transaction's encoding before it looks for a receipt.
+            _ if are_all(&[Failed, NonceUsed, Pruned, Refused]) => Step::Unknown,
+            // The responses are from different heights.
+            _ => Step::Resend,
+        },
+        Unsent | Applied | Pending => Step::Resend,
+        Expired | ExpiryTooFar | Unauthorized if can_sign => Step::Renew,
+        FeeTooLow if can_sign && (is_cancellation || !has_fixed_fee) => Step::Renew,
+        Expired | ExpiryTooFar | FeeTooLow if !is_cancellation => Step::Cancel,
+        _ if !is_first => Step::Resend,
+        Gap => Step::FillGap,
+        Refused if !is_cancellation => Step::Cancel,
+        Expired | ExpiryTooFar | FeeTooLow | Unauthorized | WrongChain | Refused => Step::Blocked,
+    }
+}
+
+/// Counts the nodes that state each outcome of one payment at one nonce.
+#[derive(Clone, Debug)]
+pub struct Witnesses {
+    needed: usize,
     applied: BTreeSet<usize>,
     not_applied: BTreeSet<usize>,
-    is_expired: bool,
 }
 
-/// A client's knowledge of one payment at one nonce. Each transaction that it signed for the payment is a version.
-#[derive(Clone, Debug)]
-pub struct Payment {
-    witnesses: usize,
-    versions: Vec<Version>,
-}
-
-impl Payment {
-    /// Starts with version 0. The client believes a claim that `faulty_max + 1` different nodes have made.
+impl Witnesses {
+    /// The client believes an outcome that `faulty_max + 1` different nodes have stated.
     pub fn new(faulty_max: usize) -> Self {
-        let witnesses = if planted(Bug::OneNodeBelieved) { 1 } else { faulty_max.saturating_add(1) };
-        Self { witnesses, versions: vec![Version::default()] }
+        let needed = if planted(Bug::OneNodeBelieved) { 1 } else { faulty_max.saturating_add(1) };
+        Self { needed, applied: BTreeSet::new(), not_applied: BTreeSet::new() }
     }
 
-    /// Notes that the client has signed another version with the same nonce.
-    pub fn add_version(&mut self) {
-        self.versions.push(Version::default());
-    }
-
-    /// Notes a node's claim about a version.
-    pub fn record(&mut self, version: usize, node: usize, claim: Claim) {
-        let Some(version) = self.versions.get_mut(version) else { return };
-        version.is_expired |= claim == Claim::Expired;
-        match claim {
-            Claim::Applied => version.applied.insert(node),
-            Claim::Void | Claim::Expired => version.not_applied.insert(node),
-            Claim::Undecided => false,
-        };
-    }
-
-    /// Returns the step that the claims so far allow.
-    pub fn next(&self) -> NextStep {
-        let is_void = |version: &Version| version.not_applied.len() >= self.witnesses;
-        let last = self.versions.last();
-        if self.versions.iter().any(|version| version.applied.len() >= self.witnesses) {
-            NextStep::Applied
-        } else if self.versions.iter().all(is_void) || planted(Bug::EarlierVersionIgnored) && last.is_some_and(is_void)
-        {
-            NextStep::NotApplied
-        } else if last.is_some_and(|last| last.is_expired) {
-            NextStep::Extend
-        } else {
-            NextStep::Resend
-        }
+    /// Notes a node's statement, and returns true if enough nodes have made it.
+    pub fn confirm(&mut self, node: usize, is_applied: bool) -> bool {
+        let nodes = if is_applied { &mut self.applied } else { &mut self.not_applied };
+        nodes.insert(node);
+        nodes.len() >= self.needed
     }
 }
 
@@ -163,17 +237,28 @@ mod tests {
     }
 
     #[test]
-    fn a_new_nonce_needs_enough_nodes_for_every_version() {
-        let mut payment = Payment::new(1);
-        payment.record(0, 7, Claim::Expired);
-        payment.record(0, 7, Claim::Void);
-        assert_eq!(payment.next(), NextStep::Extend, "one node is one witness, however often it responds");
-        payment.add_version();
-        (0..2).for_each(|node| payment.record(1, node, Claim::Void));
-        assert_eq!(payment.next(), NextStep::Resend, "the first version may have used the nonce");
-        let mut applied = payment.clone();
-        (0..2).for_each(|node| applied.record(0, node, Claim::Applied));
-        payment.record(0, 0, Claim::Void);
-        assert_eq!((applied.next(), payment.next()), (NextStep::Applied, NextStep::NotApplied));
+    fn a_payment_is_superseded_only_if_every_version_is() {
+        use Response::{Applied, Expired, NonceUsed, Pending, Pruned, Unauthorized, Unsent};
+        for (earlier, expected) in [
+            (NonceUsed, Step::Superseded),
+            (Applied, Step::Finalized(0)),
+            (Unsent, Step::AskAll),
+            (Pruned, Step::Unknown),
+            (Pending, Step::Resend),
+            (Expired, Step::Resend),
+            (Unauthorized, Step::Resend),
+        ] {
+            assert_eq!(decide(&[earlier, NonceUsed], Situation::default()), expected, "{earlier:?}");
+        }
+    }
+
+    #[test]
+    fn one_node_is_one_witness_however_often_it_responds() {
+        let mut witnesses = Witnesses::new(1);
+        let statements = [(7, false), (7, false), (1, true), (2, false)];
+        assert_eq!(
+            statements.map(|(node, is_applied)| witnesses.confirm(node, is_applied)),
+            [false, false, false, true]
+        );
     }
 }

@@ -20,4 +20,5 @@ pub mod redis;
 pub mod run;
 pub mod sink;
 pub mod source;
-pub mod tls;
+
+pub use bizra_database::tls;

@@ -34,6 +34,12 @@ pub enum SinkError {
     Refused(String),
 }
 
+impl From<crate::tls::TlsError> for SinkError {
+    fn from(error: crate::tls::TlsError) -> Self {
+        Self::Refused(error.to_string())
+    }
+}
+
 impl SinkError {
     /// Adds a cause to the message.
     pub(crate) fn because(self, cause: Option<String>) -> Self {

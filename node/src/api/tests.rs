@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use super::testing::{CHAIN, OneNode};
 use super::*;
 
-fn key(seed: u8) -> SigningKey {
+pub(super) fn key(seed: u8) -> SigningKey {
     SigningKey::from([seed; 32])
 }
 
@@ -22,7 +22,7 @@ pub(super) fn address(seed: u8) -> Address {
     Address(VerificationKeyBytes::from(&key(seed)).into())
 }
 
-fn transfer(nonce: u64, amount: u64) -> Bytes {
+pub(super) fn transfer(nonce: u64, amount: u64) -> Bytes {
     let chain = ChainId::new(CHAIN).unwrap();
     Transfer { chain, nonce, fee: 0, expiry_height: 1_000, recipient: address(2), amount, memo: &[] }
         .sign(&key(1))
@@ -34,7 +34,7 @@ pub(super) async fn node() -> OneNode {
 }
 
 /// Performs one raw HTTP exchange, so that a test can send arbitrary bytes.
-async fn exchange(node: &OneNode, head: &str, body: &[u8]) -> (u16, Value) {
+pub(super) async fn exchange(node: &OneNode, head: &str, body: &[u8]) -> (u16, Value) {
     let (head, body) = raw(node, head, body).await;
     let status = head.split(' ').nth(1).unwrap().parse().unwrap();
     (status, serde_json::from_str(&body).unwrap_or(Value::Null))
@@ -60,7 +60,7 @@ pub(super) async fn post(node: &OneNode, transaction: &[u8]) -> (u16, Value) {
     exchange(node, "POST /v1/transactions HTTP/1.1\r\nContent-Type: application/json", body.as_bytes()).await
 }
 
-fn problem(status: u16, answer: &(u16, Value)) -> &str {
+pub(super) fn problem(status: u16, answer: &(u16, Value)) -> &str {
     assert_eq!(answer.0, status, "{:?}", answer.1);
     assert_eq!(answer.1["status"], status);
     answer.1["title"].as_str().unwrap()
@@ -170,7 +170,7 @@ async fn bad_requests_get_typed_problems_and_the_node_keeps_serving() {
 }
 
 /// Checks a value against a schema: no extra fields, no missing fields, and matching types.
-fn conforms(document: &Value, schema: &Value, value: &Value) -> Result<(), String> {
+pub(super) fn conforms(document: &Value, schema: &Value, value: &Value) -> Result<(), String> {
     if let Some(reference) = schema["$ref"].as_str() {
         return conforms(document, document.pointer(&reference[1..]).unwrap(), value);
     }

@@ -5,7 +5,7 @@ use bizra_proto::v1;
 use bizra_proto::v1::assets_client::AssetsClient;
 use bizra_transaction::{Address, AssetCode, AssetDefinition, AssetId, KeyList, Powers, Roles};
 
-use crate::client::{Client, call};
+use crate::client::Client;
 use crate::error::ClientError;
 
 /// A part of the ledger's state.
@@ -21,14 +21,14 @@ impl Client {
     /// Returns an asset. Fails with the code `NotFound` if no asset has this number.
     pub async fn asset(&self, asset: AssetId, height: Option<u64>) -> Result<AtHeight<Asset>, ClientError> {
         let request = v1::GetAssetRequest { asset: asset.0, height: height.unwrap_or(0) };
-        let found = call(AssetsClient::new(self.channel()).get_asset(request)).await?;
+        let found = self.call(AssetsClient::new(self.channel()).get_asset(request)).await?;
         checked(found.asset.and_then(read_asset), found.height, "asset")
     }
 
     /// Returns up to 100 assets whose numbers follow `after`. Start with [`AssetId::COIN`].
     pub async fn assets(&self, after: AssetId) -> Result<AtHeight<Vec<(AssetId, Asset)>>, ClientError> {
         let request = v1::ListAssetsRequest { after: after.0, limit: 0 };
-        let found = call(AssetsClient::new(self.channel()).list_assets(request)).await?;
+        let found = self.call(AssetsClient::new(self.channel()).list_assets(request)).await?;
         let read = |asset: v1::Asset| Some(AssetId(asset.asset)).filter(|id| *id > after).zip(read_asset(asset));
         checked(found.assets.into_iter().map(read).collect(), found.height, "asset")
     }
@@ -42,14 +42,14 @@ impl Client {
     ) -> Result<AtHeight<Holding>, ClientError> {
         let request = v1::GetHoldingRequest { asset: asset.0, address: holder.0.to_vec(), height: height.unwrap_or(0) };
         let v1::GetHoldingResponse { balance, allowed, frozen, height } =
-            call(AssetsClient::new(self.channel()).get_holding(request)).await?;
+            self.call(AssetsClient::new(self.channel()).get_holding(request)).await?;
         Ok(AtHeight { value: Holding { asset, balance, allowed, frozen }, height })
     }
 
     /// Returns the keys that may sign for an account.
     pub async fn keys(&self, account: Address, height: Option<u64>) -> Result<AtHeight<KeyList>, ClientError> {
         let request = v1::GetAccountKeysRequest { address: account.0.to_vec(), height: height.unwrap_or(0) };
-        let found = call(AssetsClient::new(self.channel()).get_account_keys(request)).await?;
+        let found = self.call(AssetsClient::new(self.channel()).get_account_keys(request)).await?;
         checked(found.keys.and_then(|keys| read_keys(account, keys)), found.height, "key list")
     }
 }

@@ -11,6 +11,7 @@ use tonic::{Code, Response, Status};
 
 use crate::connection::{Credentials, Remote, endpoint, node_url, tls_hint};
 use crate::error::{ClientError, root_cause};
+use crate::route::Route;
 
 /// The gRPC metadata with the height that a node must reach before it responds.
 pub const MIN_HEIGHT: &str = "bizra-min-height";
@@ -20,7 +21,7 @@ const WAIT_MAX: Duration = Duration::from_secs(20);
 /// The deadline of a call, including that wait.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long [`retry`] repeats a call that fails.
-const RETRY_TIME: Duration = Duration::from_secs(10);
+pub(crate) const RETRY_TIME: Duration = Duration::from_secs(10);
 /// The pause before a failed call is repeated.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
@@ -41,13 +42,25 @@ pub struct Receipt {
     pub transaction: Bytes,
 }
 
-/// A connection to a node or a gateway. It reconnects when needed, and is cheap to clone.
+impl Receipt {
+    pub(crate) fn of(id: TransactionId, receipt: v1::Receipt, transaction: Bytes) -> Self {
+        let v1::Receipt { height, index, failure, failed_action, .. } = receipt;
+        Self {
+            id,
+            height,
+            index,
+            failure: Some(failure).filter(|failure| !failure.is_empty()),
+            failed_action,
+            transaction,
+        }
+    }
+}
+
+/// A connection to a node or a gateway. After a failure it connects to the next listed address, and is cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Client {
-    remote: Remote,
+    pub(crate) route: Arc<Route>,
     pub(crate) credentials: Credentials,
-    /// All nodes that the user listed.
-    pub(crate) urls: Arc<[String]>,
 }
 
 impl Client {
@@ -58,14 +71,11 @@ impl Client {
 
     /// Like [`Self::connect`], with these credentials.
     pub async fn connect_with(addresses: &str, credentials: Credentials) -> Result<Self, ClientError> {
-        let urls = addresses.split(',').map(node_url).collect::<Result<Arc<[_]>, _>>()?;
+        let urls = addresses.split(',').map(node_url).collect::<Result<Vec<_>, _>>()?;
         let mut failures = Vec::new();
-        for url in urls.iter() {
+        for (index, url) in urls.iter().enumerate() {
             match endpoint(url).map_err(ClientError::Settings)?.connect().await {
-                Ok(channel) => {
-                    let remote = Remote::new(channel, credentials.clone());
-                    return Ok(Self { remote, credentials, urls });
-                }
+                Ok(channel) => return Ok(Self { route: Arc::new(Route::new(urls, index, channel)), credentials }),
                 Err(error) => {
                     let cause = root_cause(&error);
                     failures.push(format!("cannot reach a node at {url}: {cause}{}", tls_hint(&cause)));
@@ -77,7 +87,7 @@ impl Client {
 
     /// The channel, for the generated client of any service.
     pub fn channel(&self) -> Remote {
-        self.remote.clone()
+        Remote::new(self.route.channel(), self.credentials.clone())
     }
 
     /// The generated client of the `Ledger` service, for calls that have no method here.
@@ -87,7 +97,7 @@ impl Client {
 
     /// Returns the chain's identity, parameters and height.
     pub async fn chain(&self) -> Result<v1::GetChainResponse, ClientError> {
-        call(self.ledger().get_chain(v1::GetChainRequest {})).await
+        self.call(self.ledger().get_chain(v1::GetChainRequest {})).await
     }
 
     /// Returns an account as of the node's last finalized block.
@@ -97,14 +107,14 @@ impl Client {
 
     /// Returns an account at a height. 0 means the node's last finalized block.
     pub async fn account_at(&self, address: Address, height: u64) -> Result<v1::GetAccountResponse, ClientError> {
-        call(self.ledger().get_account(v1::GetAccountRequest { address: address.0.to_vec(), height })).await
+        self.call(self.ledger().get_account(v1::GetAccountRequest { address: address.0.to_vec(), height })).await
     }
 
     /// Like [`Self::account`], after the node has had a moment to reach `height`.
     pub async fn recent_account(&self, address: Address, height: u64) -> Result<v1::GetAccountResponse, ClientError> {
         let mut request = tonic::Request::new(v1::GetAccountRequest { address: address.0.to_vec(), height: 0 });
         request.metadata_mut().insert(MIN_HEIGHT, height.into());
-        match call(self.ledger().get_account(request)).await {
+        match self.call(self.ledger().get_account(request)).await {
             // The height may belong to another chain.
             Err(error) if error.code() == Some(Code::FailedPrecondition) => self.account(address).await,
             result => result,
@@ -114,7 +124,7 @@ impl Client {
     /// Submits up to 1,024 signed transactions, and returns the admission result of each.
     pub async fn submit(&self, transactions: Vec<Bytes>) -> Result<Vec<v1::Admission>, ClientError> {
         let count = transactions.len();
-        let admissions = call(self.ledger().submit(v1::SubmitRequest { transactions })).await?.admissions;
+        let admissions = self.call(self.ledger().submit(v1::SubmitRequest { transactions })).await?.admissions;
         if admissions.len() != count {
             let found = admissions.len();
             return Err(ClientError::InvalidResponse(format!("{found} results for {count} transactions")));
@@ -128,16 +138,35 @@ impl Client {
         loop {
             let wait_milliseconds = wait.saturating_sub(start.elapsed()).min(WAIT_MAX).as_millis() as u32;
             let request = v1::GetTransactionRequest { transaction_id: id.0.to_vec(), wait_milliseconds };
-            let found = match call(self.ledger().get_transaction(request)).await {
+            let found = match self.call(self.ledger().get_transaction(request)).await {
                 Err(error) if error.code() == Some(Code::NotFound) && start.elapsed() < wait => continue,
                 found => found?,
             };
             let receipt = found.receipt.filter(|receipt| receipt.transaction_id == id.0);
-            let v1::Receipt { height, index, failure, failed_action, .. } =
+            let receipt =
                 receipt.ok_or_else(|| ClientError::InvalidResponse(format!("a receipt that is not for {id}")))?;
-            let failure = Some(failure).filter(|failure| !failure.is_empty());
-            return Ok(Receipt { id, height, index, failure, failed_action, transaction: found.transaction.into() });
+            return Ok(Receipt::of(id, receipt, found.transaction.into()));
         }
+    }
+
+    /// Awaits a call until its deadline.
+    pub(crate) async fn call<T>(
+        &self,
+        request: impl Future<Output = Result<Response<T>, Status>>,
+    ) -> Result<T, ClientError> {
+        let response = self.watch(request).await?;
+        self.route.note_rate_limit(response.metadata());
+        Ok(response.into_inner())
+    }
+
+    /// Awaits a response or a stream's next message until the deadline of a call, and leaves a connection that fails.
+    pub(crate) async fn watch<T>(&self, request: impl Future<Output = Result<T, Status>>) -> Result<T, ClientError> {
+        let turn = self.route.turn();
+        within_deadline(request).await.inspect_err(|error| {
+            if matches!(error, ClientError::Unreachable(_)) || error.code() == Some(Code::Unavailable) {
+                self.route.leave(turn);
+            }
+        })
     }
 
     /// Returns the ID in a response of [`Self::chain`].

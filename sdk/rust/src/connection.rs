@@ -16,6 +16,9 @@ use tonic::{Request, Status};
 use crate::error::{ClientError, root_cause};
 
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
+/// While a call is open, a silent connection gets a ping after this time, and is closed unless it responds in time.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The remedy appended to address errors.
 const EXAMPLE: &str = "use the address of a node's gRPC port, as in http://127.0.0.1:7200";
 /// Environment variable with the bearer token for a gateway.
@@ -110,6 +113,7 @@ pub fn endpoint(url: &str) -> Result<Endpoint, String> {
     let endpoint = Endpoint::from_shared(url.to_owned());
     let endpoint = endpoint.map_err(|_| format!("{url:?} is not a URL like http://host:7200"))?;
     let endpoint = endpoint.connect_timeout(CONNECT_TIME_MAX).tcp_nodelay(true);
+    let endpoint = endpoint.http2_keep_alive_interval(KEEPALIVE_INTERVAL).keep_alive_timeout(KEEPALIVE_TIMEOUT);
     if !url.starts_with("https://") {
         return Ok(endpoint);
     }

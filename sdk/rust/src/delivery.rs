@@ -1,11 +1,12 @@
-//! The retry rule for one signed transaction: resend the same bytes, and believe that they were not applied only if
-//! several nodes agree.
+//! Submits signed transactions, and learns their outcomes from one node or from several that agree.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
-use bizra_ledger::retry::{Claim, NextStep, Payment};
+use bizra_ledger::Failure;
+use bizra_ledger::retry::{Response, Situation, Step, Witnesses, decide};
 use bizra_proto::v1;
+use bizra_proto::v1::submit_event::Event;
 use bizra_transaction::TransactionId;
 use bytes::Bytes;
 use futures::future::join_all;
@@ -16,6 +17,8 @@ use crate::error::ClientError;
 
 /// Interval at which an admitted transaction is resent, in case the node dropped it.
 pub(crate) const RESEND_INTERVAL: Duration = Duration::from_secs(2);
+/// The transactions in one message of a stream.
+const MESSAGE_TRANSACTIONS: usize = 256;
 /// How long nodes that are behind get to agree, and how long each gets to respond.
 const AGREEMENT_TIMEOUT: Duration = Duration::from_secs(2);
 const AGREEMENT_POLL: Duration = Duration::from_millis(50);
@@ -27,6 +30,20 @@ pub enum Outcome {
     Finalized(Receipt),
     /// The node did not admit the transaction, or dropped it.
     Rejected(v1::Admission),
+}
+
+/// Classifies a result of [`Client::execute_all`].
+pub(crate) fn response(outcome: Option<&Outcome>) -> Response {
+    match outcome {
+        None => Response::Pending,
+        Some(Outcome::Rejected(admission)) => Response::of_rejection(&admission.rejection),
+        Some(Outcome::Finalized(receipt)) => match &receipt.failure {
+            None => Response::Applied,
+            // Before protocol version 3, a transaction that loses its nonce gets a receipt.
+            Some(failure) if failure == Failure::BadNonce.reason() => Response::NonceUsed,
+            Some(_) => Response::Failed,
+        },
+    }
 }
 
 /// What enough nodes agree on.
@@ -52,7 +69,55 @@ impl Client {
         }
     }
 
-    /// Resends an admitted transaction until the node has a receipt, or claims that it will never have one. After an
+    /// Submits transactions once, in nonce order, and collects their outcomes until none has arrived for `wait`. `None`
+    /// stands for a transaction that is still pending. A gateway counts a batch as one request.
+    pub async fn execute_all(
+        &self,
+        transactions: &[Bytes],
+        wait: Duration,
+    ) -> Result<Vec<Option<Outcome>>, ClientError> {
+        // A node has far fewer streams than requests to share among its clients.
+        if let [transaction] = transactions {
+            return Ok(vec![self.execute_once(transaction, wait).await?]);
+        }
+        let ids: Vec<_> = transactions.iter().map(|bytes| TransactionId::of(bytes)).collect();
+        let request = |part: &[Bytes]| v1::SubmitRequest { transactions: part.to_vec() };
+        let requests: Vec<_> = transactions.chunks(MESSAGE_TRANSACTIONS).map(request).collect();
+        let mut stream = self.call(self.ledger().submit_stream(futures::stream::iter(requests))).await?;
+        let (mut events, mut responses) = (HashMap::new(), 0);
+        loop {
+            // On a slow link, the transactions may take longer than `wait` to arrive.
+            let patience = if responses < ids.len() { Duration::MAX } else { wait };
+            let Ok(message) = tokio::time::timeout(patience, self.watch(stream.message())).await else { break };
+            let Some(event) = message?.and_then(|message| message.event) else { break };
+            responses += usize::from(matches!(event, Event::Admission(_)));
+            let (Event::Admission(v1::Admission { transaction_id, .. })
+            | Event::Receipt(v1::Receipt { transaction_id, .. })) = &event;
+            events.insert(transaction_id.clone(), event);
+        }
+        // A node names no ID for bytes that it cannot decode.
+        let outcome =
+            |(id, bytes): (TransactionId, &Bytes)| match events.get(&id.0[..]).or(events.get(&[][..]))?.clone() {
+                Event::Receipt(receipt) => (receipt.transaction_id == id.0)
+                    .then(|| Outcome::Finalized(Receipt::of(id, receipt, bytes.clone()))),
+                Event::Admission(admission) => {
+                    (!admission.rejection.is_empty()).then_some(Outcome::Rejected(admission))
+                }
+            };
+        Ok(ids.into_iter().zip(transactions).map(outcome).collect())
+    }
+
+    async fn execute_once(&self, transaction: &Bytes, wait: Duration) -> Result<Option<Outcome>, ClientError> {
+        if let Some(rejection) = self.submit_one(transaction).await? {
+            return Ok(Some(Outcome::Rejected(rejection)));
+        }
+        match self.receipt(TransactionId::of(transaction), wait).await {
+            Err(error) if error.code() == Some(Code::NotFound) => Ok(None),
+            receipt => Ok(Some(Outcome::Finalized(receipt?))),
+        }
+    }
+
+    /// Resends an admitted transaction until the node has a receipt, or until resending cannot help. After an
     /// error, such as the timeout, the transaction may still be applied.
     pub async fn outcome(&self, transaction: &Bytes, timeout: Duration) -> Result<Outcome, ClientError> {
         let (id, start) = (TransactionId::of(transaction), Instant::now());
@@ -62,7 +127,7 @@ impl Client {
                 result => return result.map(Outcome::Finalized),
             }
             if let Ok(Some(admission)) = self.submit_one(transaction).await
-                && Claim::of_rejection(&admission.rejection) != Claim::Undecided
+                && decide(&[Response::of_rejection(&admission.rejection)], Situation::default()) != Step::Resend
             {
                 return Ok(Outcome::Rejected(admission));
             }
@@ -72,18 +137,33 @@ impl Client {
     /// Resends a transaction to every listed node until more than a third of them, and at least two, agree on its
     /// outcome. Returns `None` if they do not agree within two seconds.
     pub async fn agreement(&self, transaction: &Bytes) -> Option<Agreement> {
-        let urls: BTreeSet<_> = self.urls.iter().collect();
-        let mut payment = Payment::new((urls.len() / 3).max(1));
+        self.agreement_on(std::slice::from_ref(transaction)).await
+    }
+
+    /// Like [`Self::agreement`], for all versions of a payment.
+    pub(crate) async fn agreement_on(&self, versions: &[Bytes]) -> Option<Agreement> {
+        let urls: BTreeSet<_> = self.route.urls.iter().collect();
+        // Nodes must also agree on the version, because it may be a cancellation.
+        let mut witnesses = vec![Witnesses::new((urls.len() / 3).max(1)); versions.len()];
         let start = Instant::now();
         while urls.len() > 1 && start.elapsed() < AGREEMENT_TIMEOUT {
-            let asked = urls.iter().map(|url| tokio::time::timeout(AGREEMENT_TIMEOUT, self.claim_of(url, transaction)));
+            let asked = urls.iter().map(|url| tokio::time::timeout(AGREEMENT_TIMEOUT, self.ask(url, versions)));
             for (node, answer) in join_all(asked).await.into_iter().enumerate() {
-                let Ok(Ok((claim, receipt))) = answer else { continue };
-                payment.record(0, node, claim);
-                match payment.next() {
-                    NextStep::Applied => return receipt.map(Agreement::Applied),
-                    NextStep::NotApplied => return Some(Agreement::NotApplied),
-                    NextStep::Resend | NextStep::Extend => {}
+                let Ok(Ok(outcomes)) = answer else { continue };
+                let responses: Vec<_> = outcomes.iter().map(Option::as_ref).map(response).collect();
+                let (version, stated) = match decide(&responses, Situation::default()) {
+                    Step::Finalized(version) => match &outcomes[version] {
+                        Some(Outcome::Finalized(receipt)) if receipt.failure.is_none() => {
+                            (version, Agreement::Applied(receipt.clone()))
+                        }
+                        _ => (0, Agreement::NotApplied),
+                    },
+                    Step::Superseded => (0, Agreement::NotApplied),
+                    _ if responses == [Response::Expired] => (0, Agreement::NotApplied),
+                    _ => continue,
+                };
+                if witnesses[version].confirm(node, matches!(stated, Agreement::Applied(_))) {
+                    return Some(stated);
                 }
             }
             tokio::time::sleep(AGREEMENT_POLL).await;
@@ -91,13 +171,8 @@ impl Client {
         None
     }
 
-    async fn claim_of(&self, url: &str, transaction: &Bytes) -> Result<(Claim, Option<Receipt>), ClientError> {
-        let node = Self::connect_with(url, self.credentials.clone()).await?;
-        if let Some(admission) = node.submit_one(transaction).await? {
-            return Ok((Claim::of_rejection(&admission.rejection), None));
-        }
-        let receipt = node.receipt(TransactionId::of(transaction), Duration::ZERO).await?;
-        Ok((if receipt.failure.is_none() { Claim::Applied } else { Claim::Void }, Some(receipt)))
+    async fn ask(&self, url: &str, versions: &[Bytes]) -> Result<Vec<Option<Outcome>>, ClientError> {
+        Self::connect_with(url, self.credentials.clone()).await?.execute_all(versions, AGREEMENT_POLL).await
     }
 }
 

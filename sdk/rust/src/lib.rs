@@ -22,6 +22,7 @@ mod delivery;
 mod error;
 mod events;
 mod receipt;
+mod route;
 mod signer;
 mod wallet;
 
@@ -38,7 +39,7 @@ pub use client::{Client, MIN_HEIGHT, Receipt};
 pub use connection::{Credentials, Remote, endpoint, node_url};
 pub use delivery::{Agreement, Outcome, random_expiry};
 pub use error::{ClientError, root_cause};
-pub use events::Events;
+pub use events::{Events, Update, WatchError, WatchOptions, Watcher, event_metadata};
 pub use receipt::{InclusionProof, OfflineReceipt, ProofError, ReceiptError, Validators, VerifiedReceipt};
 pub use signer::{Signer, SignerError, parse_secret_key};
-pub use wallet::{FileJournal, Journal, JournalEntry, PayError, Payment, Wallet, WalletOptions};
+pub use wallet::{Blocker, FileJournal, Journal, JournalEntry, PayError, Payment, PaymentState, PaymentStatus, Request, Store, StoreError, Wallet, WalletBuilder, WalletOptions, keyless_recipient, sponsored};

@@ -4,8 +4,10 @@
 
 mod client;
 mod issuer;
+mod sdk;
 mod stack;
 
 pub use client::{Answer, Client};
 pub use issuer::{Issuer, Key, base64, claims};
+pub use sdk::{Sdk, Worker};
 pub use stack::{Settings, Stack, program};

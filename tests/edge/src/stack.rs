@@ -45,14 +45,18 @@ pub struct Stack {
     monitoring_ports: Vec<u16>,
     base_port: u16,
     full_nodes: u16,
+    node: PathBuf,
     secrets: PathBuf,
     _held: TcpListener,
+    replacements: Vec<Process>,
     devnet: Process,
     folder: tempfile::TempDir,
 }
 
 /// The number of validators in the devnet. Full nodes are numbered after them.
 const VALIDATORS: u16 = 4;
+/// Without these validators, the others have no quorum.
+const HALTED_VALIDATORS: [&str; 2] = ["v2", "v3"];
 
 impl Stack {
     /// Starts all processes and waits until they are ready.
@@ -84,8 +88,10 @@ impl Stack {
             redis: None,
             base_port,
             full_nodes: settings.full_nodes,
+            node: node.to_owned(),
             secrets: secrets.to_owned(),
             _held: held,
+            replacements: Vec::new(),
             devnet,
             folder,
         };
@@ -138,7 +144,8 @@ impl Stack {
     /// Returns the process ID of a node. `v0` is the first validator, and `f0` is the first full node.
     pub fn pid(&self, node: &str) -> u32 {
         let configuration = self.devnet().join(node).join("node.toml");
-        let found = Command::new("pgrep").args(["-f", configuration.to_str().unwrap()]).output().unwrap();
+        // The shell that supervises a replacement has the same arguments, and is older.
+        let found = Command::new("pgrep").args(["--newest", "-f", configuration.to_str().unwrap()]).output().unwrap();
         String::from_utf8(found.stdout).unwrap().trim().parse().unwrap()
     }
 
@@ -149,14 +156,42 @@ impl Stack {
 
     /// Sends a full node a signal.
     pub fn signal_node(&self, index: u16, signal: &str) {
-        let pid = self.pid(&format!("f{index}")).to_string();
-        assert!(Command::new("kill").args([signal, &pid]).status().unwrap().success());
+        assert!(send_signal(signal, self.pid(&format!("f{index}"))));
     }
 
     /// Kills a full node. The devnet's supervisor is suspended first, because it would stop the other nodes.
     pub fn kill_full_node(&self, index: u16) {
         suspend(self.devnet.pid()).unwrap();
         self.signal_node(index, "-KILL");
+    }
+
+    /// Starts a node with an empty database in the place of a killed full node, and waits until it is ready.
+    pub fn replace_full_node(&mut self, index: u16) {
+        let folder = self.devnet().join(format!("f{index}"));
+        std::fs::remove_dir_all(folder.join("database")).unwrap();
+        let mut command = Command::new(&self.node);
+        command.args(["run", "--config"]).arg(folder.join("node.toml"));
+        self.replacements.push(Process::start(&command, &folder.join("node.log")));
+        wait("the new node to be ready", || http::is_ok(self.port(VALIDATORS + index, 4), "/readyz").then_some(()));
+    }
+
+    /// Suspends two validators. Until [`Self::resume_chain`], new transactions are admitted but not finalized.
+    pub fn halt_chain(&self) {
+        for validator in HALTED_VALIDATORS {
+            suspend(self.pid(validator)).unwrap();
+        }
+    }
+
+    /// Continues the validators that [`Self::halt_chain`] suspended.
+    pub fn resume_chain(&self) {
+        for validator in HALTED_VALIDATORS {
+            assert!(send_signal("-CONT", self.pid(validator)));
+        }
+    }
+
+    /// Returns a counter or gauge of a full node, or `None` if the node is down.
+    pub fn full_node_count(&self, index: u16, metric: &str) -> Option<u64> {
+        Some(Metrics::scrape(self.port(VALIDATORS + index, 4))?.count(metric, &[]))
     }
 
     /// Returns the current metrics of a full node.
@@ -250,6 +285,17 @@ impl Stack {
         self.monitoring_ports.push(monitoring);
         self.gateways.push((Ipv4Addr::LOCALHOST, edge).into());
     }
+}
+
+impl Drop for Stack {
+    fn drop(&mut self) {
+        // A suspended supervisor could not stop its nodes.
+        send_signal("-CONT", self.devnet.pid());
+    }
+}
+
+fn send_signal(signal: &str, process: u32) -> bool {
+    Command::new("kill").args([signal, &process.to_string()]).status().is_ok_and(|status| status.success())
 }
 
 fn deployment<'a>(parts: &'a Parts, name: &str) -> &'a Deployment {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bizra_proto::ceremony::decode_hex;
 use tokio_postgres::Transaction;
 
-use super::connection::Connection;
+use super::connection::{Connection, begin, connect};
 use super::number::Number;
 use super::{Generation, Postgres, PostgresSink, rows};
 use crate::sink::SinkError;
@@ -55,8 +55,8 @@ const VIEWS: [&str; 10] = [
 impl Postgres {
     /// Opens a generation of tables, and creates it if it does not exist.
     pub async fn open(&self, generation: Generation) -> Result<PostgresSink, SinkError> {
-        let mut connection = Connection::open(&self.settings).await?;
-        let transaction = connection.begin("bizra").await?;
+        let mut connection = connect(&self.settings).await?;
+        let transaction = begin(&mut connection, "bizra").await?;
         transaction.batch_execute(LOCK).await?;
         transaction
             .batch_execute(
@@ -208,7 +208,7 @@ enum Switch {
 /// Switches the views to this generation. The lock timeout is short because a reader locks several views in its own
 /// order, so waiting longer could deadlock.
 async fn try_switch_views(connection: &mut Connection, number: i32) -> Result<Switch, SinkError> {
-    let transaction = connection.begin("bizra").await?;
+    let transaction = begin(connection, "bizra").await?;
     transaction.batch_execute(&format!("{LOCK}; SET LOCAL lock_timeout = '200ms'")).await?;
     let replaced = current(&transaction).await?.filter(|before| *before != number);
     if let Some(replaced) = replaced {

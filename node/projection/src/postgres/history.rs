@@ -10,7 +10,7 @@ use tokio_postgres::types::Type;
 use tonic::{Request, Response, Status};
 
 use super::Postgres;
-use super::connection::Connection;
+use super::connection::{Connection, connect};
 use crate::sink::{SinkError, within};
 
 /// Maximum number of transactions in a response.
@@ -47,7 +47,7 @@ impl Reader {
         // The connection is kept only if its transaction ends, which a canceled request does not ensure.
         let connection = match open.take().filter(|connection| !connection.client.is_closed()) {
             Some(connection) => connection,
-            None => Connection::open(&self.postgres.settings).await?,
+            None => connect(&self.postgres.settings).await?,
         };
         let (client, limit) = (&connection.client, i64::from(limit));
         let parameters: [(&(dyn tokio_postgres::types::ToSql + Sync), Type); 4] =

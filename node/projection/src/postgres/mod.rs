@@ -7,7 +7,6 @@
 mod assets;
 mod bulk;
 mod connection;
-mod connection_string;
 mod generations;
 mod history;
 mod number;
@@ -22,7 +21,7 @@ use tokio_postgres::error::SqlState;
 
 use crate::sink::SinkError;
 use crate::tls::TlsFiles;
-use connection_string::ConnectionString;
+use bizra_database::{ConnectionString, with_cause};
 pub use write::PostgresSink;
 
 /// Classes and codes of errors that a retry may fix: connections, resources, administrator intervention, conflicts
@@ -62,10 +61,6 @@ impl From<tokio_postgres::Error> for SinkError {
             _ => Self::Refused(message),
         }
     }
-}
-
-fn with_cause(error: &dyn std::error::Error) -> String {
-    error.source().map_or_else(|| error.to_string(), |cause| format!("{error}: {}", with_cause(cause)))
 }
 
 impl Postgres {

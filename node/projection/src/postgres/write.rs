@@ -9,7 +9,7 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
 use super::bulk::{PARTITION_BLOCKS, PARTITIONED, Value, by_partition, copy, partition};
-use super::connection::Connection;
+use super::connection::{Connection, begin};
 use super::generations::{self, put_parameters, schema};
 use super::number::Number;
 use super::rows::{RareUpdate, Rows, time};
@@ -38,7 +38,7 @@ impl PostgresSink {
         genesis_hash: Digest,
         keep_bytes: Option<i64>,
     ) -> Result<Self, SinkError> {
-        let transaction = connection.begin(&schema(generation)).await?;
+        let transaction = begin(&mut connection, &schema(generation)).await?;
         let row = transaction.query_typed_one("SELECT height, block_hash, genesis_hash FROM watermark", &[]).await?;
         transaction.commit().await?;
         if row.get::<_, &[u8]>(2) != genesis_hash.0 {
@@ -57,7 +57,7 @@ impl PostgresSink {
     }
 
     async fn begin(&mut self) -> Result<Transaction<'_>, SinkError> {
-        self.connection.begin(&schema(self.generation)).await
+        begin(&mut self.connection, &schema(self.generation)).await
     }
 
     /// Creates the partitions for these heights and the following partition. Attaching a table, unlike creating it as a
@@ -103,7 +103,7 @@ impl Sink for PostgresSink {
     async fn write(&mut self, rows: Rows, last: Tip) -> Result<u64, SinkError> {
         let height = last.height.cast_signed();
         self.partition(rows.blocks.first().map_or(height, |first| first.height), height).await?;
-        let transaction = self.connection.begin(&schema(self.generation)).await?;
+        let transaction = begin(&mut self.connection, &schema(self.generation)).await?;
         // A commit that a crash loses is written again.
         transaction.batch_execute("SET LOCAL synchronous_commit = off").await?;
         let advance = "UPDATE watermark SET height = $1, block_hash = $2, block_time = $3, updated_at = now()

@@ -8,7 +8,7 @@
 mod chain;
 mod nodes;
 
-use bizra_ledger::retry::{NextStep, Payment};
+use bizra_ledger::retry::{Response, Situation, Step, Witnesses, decide};
 use bizra_simplex::Protocol;
 use bytes::Bytes;
 
@@ -29,9 +29,17 @@ const REQUESTS_MAX: usize = 80;
 const NONCES_MAX: usize = 4;
 
 /// The client signs at most this many versions for one nonce.
-const VERSIONS_MAX: usize = 3;
+const VERSIONS_MAX: usize = 6;
 
 const EXPIRY_BLOCKS_MAX: u64 = 12;
+
+/// What the client reports for a payment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Answer {
+    Applied,
+    NotApplied,
+    Unknown,
+}
 
 /// The results of one or more runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,6 +52,8 @@ pub struct Summary {
     pub undecided: u64,
     /// Signatures with the same nonce and a later expiry height.
     pub extensions: u64,
+    /// Cancellations that the client signed.
+    pub cancellations: u64,
     /// Signatures with another nonce.
     pub new_nonces: u64,
     /// Requests and responses that were lost.
@@ -62,12 +72,13 @@ pub struct Summary {
 
 impl Summary {
     /// Returns each count with its name. A campaign in which one is zero has not tested that case.
-    pub fn counts(&self) -> [(&'static str, u64); 9] {
+    pub fn counts(&self) -> [(&'static str, u64); 10] {
         [
             ("applied", self.applied),
             ("not applied", self.not_applied),
             ("undecided", self.undecided),
             ("same nonce again", self.extensions),
+            ("cancellations", self.cancellations),
             ("new nonces", self.new_nonces),
             ("lost messages", self.losses),
             ("lies", self.lies),
@@ -104,17 +115,17 @@ fn run_seed(seed: u64, summary: &mut Summary) -> Result<(), String> {
     for _ in 0..=EXPIRY_BLOCKS_MAX {
         run.chain.execute(&run.signed)?;
     }
-    for (recipient, amount, step) in told {
+    for (recipient, amount, answer) in told {
         let times = run.chain.balance(recipient) / amount;
-        let (count, allowed) = match step {
-            NextStep::Applied => (&mut run.summary.applied, 1..=1),
-            NextStep::NotApplied => (&mut run.summary.not_applied, 0..=0),
-            NextStep::Resend | NextStep::Extend => (&mut run.summary.undecided, 0..=1),
+        let (count, allowed) = match answer {
+            Answer::Applied => (&mut run.summary.applied, 1..=1),
+            Answer::NotApplied => (&mut run.summary.not_applied, 0..=0),
+            Answer::Unknown => (&mut run.summary.undecided, 0..=1),
         };
         *count += 1;
         run.summary.hash = fold(run.summary.hash, times ^ (run.chain.height() << 8));
         if !allowed.contains(&times) {
-            return Err(format!("a payment was applied {times} times, and the client's last step was {step:?}"));
+            return Err(format!("a payment was applied {times} times, and the client's answer was {answer:?}"));
         }
     }
     Ok(())
@@ -132,42 +143,62 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// Makes one payment and returns the client's last step.
-    fn pay(&mut self, recipient: usize, amount: u64) -> Result<NextStep, String> {
+    /// Makes one payment and returns the client's answer.
+    fn pay(&mut self, recipient: usize, amount: u64) -> Result<Answer, String> {
         for attempt in 0..NONCES_MAX {
             self.summary.new_nonces += u64::from(attempt > 0);
-            let step = self.pay_with_one_nonce(recipient, amount)?;
-            if step != NextStep::NotApplied {
-                return Ok(step);
+            let answer = self.pay_with_one_nonce(recipient, amount)?;
+            if answer != Answer::NotApplied {
+                return Ok(answer);
             }
         }
-        Ok(NextStep::NotApplied)
+        Ok(Answer::NotApplied)
     }
 
-    fn pay_with_one_nonce(&mut self, recipient: usize, amount: u64) -> Result<NextStep, String> {
+    fn pay_with_one_nonce(&mut self, recipient: usize, amount: u64) -> Result<Answer, String> {
         let nonce = self.nodes.nonce(&self.chain, &mut self.random);
         let mut versions = vec![self.sign(recipient, nonce, amount)];
-        let mut payment = Payment::new(1);
+        // The versions from this position on are cancellations.
+        let mut canceled_from = usize::MAX;
+        let mut witnesses = Witnesses::new(1);
         for _ in 0..REQUESTS_MAX {
-            let (node, version) = (self.random.index(NODES), self.random.index(versions.len()));
-            let arrives = !self.is_lost();
-            let claim = arrives
-                .then(|| self.nodes.submit(node, &versions[version], &self.chain, &mut self.random, self.summary));
-            if let Some(claim) = claim.filter(|_| !self.is_lost()) {
-                payment.record(version, node, claim);
+            let (node, newest) = (self.random.index(NODES), versions.len() - 1);
+            let is_cancellation = newest >= canceled_from;
+            let situation = Situation { is_first: true, is_cancellation, has_fixed_fee: false, can_sign: true };
+            let mut responses = vec![Response::Unsent; newest];
+            responses.push(self.request(node, &versions[newest])?);
+            if decide(&responses, situation) == Step::AskAll {
+                responses = versions.iter().map(|bytes| self.request(node, bytes)).collect::<Result<_, _>>()?;
             }
-            self.pass_time()?;
-            match payment.next() {
-                NextStep::Extend if versions.len() < VERSIONS_MAX => {
+            let is_applied = match decide(&responses, situation) {
+                Step::Finalized(version) => responses[version] == Response::Applied && version < canceled_from,
+                Step::Superseded => false,
+                Step::Renew if !is_cancellation && versions.len() < VERSIONS_MAX => {
                     self.summary.extensions += 1;
                     versions.push(self.sign(recipient, nonce, amount));
-                    payment.add_version();
+                    continue;
                 }
-                NextStep::Resend | NextStep::Extend => {}
-                step => return Ok(step),
+                Step::Renew | Step::Cancel if versions.len() < VERSIONS_MAX => {
+                    self.summary.cancellations += 1;
+                    canceled_from = canceled_from.min(versions.len());
+                    versions.push(self.sign(SENDER, nonce, 0));
+                    continue;
+                }
+                _ => continue,
+            };
+            if witnesses.confirm(node, is_applied) {
+                return Ok(if is_applied { Answer::Applied } else { Answer::NotApplied });
             }
         }
-        Ok(NextStep::Resend)
+        Ok(Answer::Unknown)
+    }
+
+    /// Submits one transaction. The request or the response may be lost, and blocks may follow.
+    fn request(&mut self, node: usize, bytes: &Bytes) -> Result<Response, String> {
+        let arrives = !self.is_lost();
+        let response = arrives.then(|| self.nodes.submit(node, bytes, &self.chain, &mut self.random, self.summary));
+        self.pass_time()?;
+        Ok(response.filter(|_| !self.is_lost()).unwrap_or(Response::Pending))
     }
 
     fn sign(&mut self, recipient: usize, nonce: u64, amount: u64) -> Bytes {

@@ -1,7 +1,7 @@
 //! The nodes of the client model. Each honest node sees a range of the chain's heights. The lying validator responds at
 //! random, and orders or withholds what it receives regardless of its response.
 
-use bizra_ledger::retry::{Claim, Evidence, Standing};
+use bizra_ledger::retry::{Evidence, Response, Standing};
 use bizra_transaction::{Terms, Transaction, TransactionId};
 use bytes::Bytes;
 
@@ -60,14 +60,14 @@ impl Nodes {
         chain: &Chain,
         random: &mut Random,
         summary: &mut Summary,
-    ) -> Claim {
-        let Ok(Transaction { terms, .. }) = Transaction::decode(bytes) else { return Claim::Undecided };
+    ) -> Response {
+        let Ok(Transaction { terms, .. }) = Transaction::decode(bytes) else { return Response::Pending };
         let pending = |node| Pending { node, terms, bytes: bytes.clone() };
         if node == LIAR {
             summary.lies += 1;
             self.pending.extend(random.chance(700).then(|| pending(LIAR)));
-            let reason = random.pick(&["", "NonceTooLow", "NonceTaken", "Expired", "Busy"]);
-            return if reason.is_empty() { Claim::Applied } else { Claim::of_rejection(reason) };
+            let reason = random.pick(&["", "NonceTooLow", "NonceTaken", "Expired", "Busy", "InsufficientBalance"]);
+            return if reason.is_empty() { Response::Applied } else { Response::of_rejection(reason) };
         }
         let Node { height, oldest, .. } = self.all[node];
         let receipt =
@@ -78,8 +78,8 @@ impl Nodes {
         let is_rival =
             |other: &Pending| other.node == node && other.terms.nonce == terms.nonce && other.bytes != *bytes;
         let reason = match evidence.standing(terms.nonce, terms.expiry_height) {
-            Standing::Executed if receipt.is_some_and(|receipt| receipt.failure.is_some()) => return Claim::Void,
-            Standing::Executed => return Claim::Applied,
+            Standing::Executed if receipt.is_some_and(|receipt| receipt.failure.is_some()) => return Response::Failed,
+            Standing::Executed => return Response::Applied,
             Standing::Superseded => "NonceTooLow",
             Standing::Expired => "Expired",
             Standing::Unknown => {
@@ -94,10 +94,10 @@ impl Nodes {
             }
             Standing::Open => {
                 self.pending.push(pending(node));
-                return Claim::Undecided;
+                return Response::Pending;
             }
         };
-        Claim::of_rejection(reason)
+        Response::of_rejection(reason)
     }
 
     /// Takes the transactions of the next block, in random order.

@@ -18,13 +18,18 @@ pub struct JournalEntry {
     pub cancels: Option<String>,
 }
 
-/// An append-only store, such as a file or a database table. The methods may block.
+/// An append-only list for one wallet, such as a file. Replicas need a [`Store`](super::Store). The methods may block.
 pub trait Journal: Send + Sync {
     /// Returns all entries, in the order in which they were appended.
     fn load(&mut self) -> io::Result<Vec<JournalEntry>>;
 
     /// Appends entries, and returns once they would survive a power loss.
     fn append(&mut self, entries: &[JournalEntry]) -> io::Result<()>;
+
+    /// True if a lock keeps all other wallets out. Otherwise, the wallet loads the journal around each append.
+    fn is_exclusive(&self) -> bool {
+        false
+    }
 }
 
 /// A journal with one JSON object on each line. The file is locked while it is open.
@@ -47,6 +52,10 @@ impl FileJournal {
 }
 
 impl Journal for FileJournal {
+    fn is_exclusive(&self) -> bool {
+        true
+    }
+
     fn load(&mut self) -> io::Result<Vec<JournalEntry>> {
         let mut bytes = Vec::new();
         self.0.rewind()?;

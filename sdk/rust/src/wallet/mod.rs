@@ -1,134 +1,162 @@
-//! Payments that are applied exactly once. `docs/sdks.md` describes the behavior, which all SDKs share.
+//! Transactions that are applied exactly once. `docs/development/wallet.md` specifies the behavior of all SDKs.
 //!
-//! One task owns the nonces, the journal and the open payments. Callers only wait for it, so dropping a call never
-//! leaves a nonce half used.
+//! Two tasks do the work: [`intake`] signs and stores new requests, and [`courier`] delivers what the store holds.
+//! Callers only wait for them, so dropping a call never leaves a nonce half used.
 
+mod builder;
+mod chain;
+mod courier;
+mod intake;
+mod issuer;
 mod journal;
-mod step;
-mod worker;
+mod record;
+mod request;
+mod status;
+mod steps;
+mod store;
+mod waiters;
 
-use std::time::Duration;
+use std::fmt;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use bizra_transaction::{Address, AssetId};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Mutex, Notify, mpsc, oneshot};
+use tokio::task::JoinSet;
 
+pub use builder::{WalletBuilder, WalletOptions};
 pub use journal::{FileJournal, Journal, JournalEntry};
+pub use request::{Payment, Request, keyless_recipient, sponsored};
+pub use status::{Blocker, PayError, PaymentState, PaymentStatus};
+pub use store::{Store, StoreError};
 
+use crate::atomic::payment_action;
 use crate::client::{Client, Receipt};
-use crate::error::ClientError;
 use crate::signer::Signer;
-use worker::{Request, Worker};
+use intake::{Call, Wish};
 
-/// A transfer to make.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Payment {
-    /// The recipient.
-    pub to: Address,
-    /// The coin or an issued asset.
-    pub asset: AssetId,
-    /// In base units.
-    pub amount: u64,
-    /// At most 512 bytes, visible to everyone.
-    pub memo: Vec<u8>,
-    /// In base units of the coin. Defaults to the chain's minimum.
-    pub fee: Option<u64>,
-    /// The application's name for the payment. A wallet never pays twice for one ID.
-    pub id: Option<String>,
-    /// How long to wait for the outcome. Defaults to no limit.
-    pub timeout: Option<Duration>,
+/// The most payments that are signed, or sent, together.
+const GROUP_MAX: usize = 1_000;
+/// The most concurrent requests to signers.
+const SIGNING_MAX: usize = 128;
+
+/// What the user has allowed a wallet to do on its own. [`WalletBuilder`] describes each.
+#[derive(Clone, Copy, Default)]
+struct Policy {
+    trusts_node: bool,
+    trusts_agreement: bool,
+    keeps_refused: bool,
 }
 
-impl Payment {
-    /// A payment of the coin, without a memo or an ID.
-    pub fn new(to: Address, amount: u64) -> Self {
-        Self { to, asset: AssetId::COIN, amount, memo: Vec::new(), fee: None, id: None, timeout: None }
-    }
+/// What a wallet's tasks share.
+struct Shared {
+    chain: chain::Chain,
+    issuer: issuer::Issuer,
+    store: Store,
+    policy: Policy,
+    waiters: waiters::Waiters,
+    /// Tells the courier that a call waits.
+    wake: Notify,
 }
 
-/// Why a payment did not return an `Applied` receipt.
-#[derive(Clone, Debug, thiserror::Error)]
-pub enum PayError {
-    /// The payment was not applied and never will be. Unless nothing was signed, this rests on one node's word.
-    #[error("the payment was not applied: {reason}: {detail}")]
-    NotApplied {
-        /// A stable name, such as `InsufficientBalance`.
-        reason: String,
-        /// A description for people.
-        detail: String,
-    },
-    /// The payment may have been applied, or may still be.
-    #[error("the outcome of the payment is unknown: {cause}; pay again with the ID {id:?}, and never with a new one")]
-    OutcomeUnknown {
-        /// The payment's ID.
-        id: String,
-        /// What happened.
-        cause: String,
-    },
-    /// The ID belongs to a payment with another recipient, asset, amount or memo.
-    #[error("the ID {0:?} belongs to a different payment; use a new ID")]
-    IdInUse(String),
-    /// The wallet could not read its journal.
-    #[error("cannot use the journal: {0}")]
-    Journal(String),
-    /// The wallet could not read its account, and signed nothing.
-    #[error(transparent)]
-    Client(#[from] ClientError),
-}
-
-impl PayError {
-    fn not_applied(reason: &str, detail: impl std::fmt::Display) -> Self {
-        Self::NotApplied { reason: reason.to_owned(), detail: detail.to_string() }
-    }
-
-    fn unknown(id: &str, cause: impl std::fmt::Display) -> Self {
-        Self::OutcomeUnknown { id: id.to_owned(), cause: cause.to_string() }
-    }
-}
-
-/// The settings of a [`Wallet`].
-#[derive(Default)]
-pub struct WalletOptions {
-    /// Stores each signed transaction before it is sent, so that IDs survive a crash.
-    pub journal: Option<Box<dyn Journal>>,
-    /// Signs a payment with a new nonce if the node states that another transaction used its nonce. Set this only for a
-    /// node that you operate, because a lying node could then make you pay twice.
-    pub trust_node: bool,
-    /// The account that pays, if it has changed its keys. Defaults to the signer's address.
-    pub account: Option<Address>,
-    /// Further keys that sign every payment, for an account with a threshold above 1.
-    pub co_signers: Vec<Signer>,
-}
-
-/// Makes the payments of one account. Use one wallet for each account; clones share it.
-#[derive(Clone, Debug)]
+/// Makes the payments of one account, and delivers them until it is closed or its last clone is dropped. It logs with
+/// `tracing`. Several wallets of one account must share a [`Store`].
+#[derive(Clone)]
 pub struct Wallet {
-    requests: mpsc::UnboundedSender<Request>,
+    shared: Arc<Shared>,
+    calls: mpsc::UnboundedSender<Call>,
+    tasks: Arc<Mutex<JoinSet<()>>>,
 }
 
 impl Wallet {
-    /// Reads the journal and the account. Unfinished payments of the journal are sent with the next payment.
+    /// Opens a wallet without a store or a sponsor.
     pub async fn open(client: Client, signer: Signer, options: WalletOptions) -> Result<Self, PayError> {
-        let (requests, received) = mpsc::unbounded_channel();
-        tokio::spawn(Worker::open(client, signer, options).await?.run(received));
-        Ok(Self { requests })
+        Self::builder(client, signer).options(options).open().await
+    }
+
+    /// Begins to configure a wallet.
+    pub fn builder(client: Client, signer: Signer) -> WalletBuilder {
+        WalletBuilder::new(client, signer)
+    }
+
+    fn start(shared: Shared) -> Self {
+        let (shared, (calls, received), mut tasks) = (Arc::new(shared), mpsc::unbounded_channel(), JoinSet::new());
+        tasks.spawn(intake::run(shared.clone(), received));
+        tasks.spawn(courier::run(shared.clone()));
+        Self { shared, calls, tasks: Arc::new(Mutex::new(tasks)) }
     }
 
     /// Makes a payment, and returns its `Applied` receipt. Concurrent calls are sent together.
     pub async fn pay(&self, payment: Payment) -> Result<Receipt, PayError> {
-        let id = payment.id.clone().map_or_else(random_id, Ok)?;
-        let (timeout, (reply, outcome)) = (payment.timeout.unwrap_or(Duration::MAX), oneshot::channel());
-        // If the worker has stopped, the reply is dropped.
-        let _ = self.requests.send(Request { id: id.clone(), payment, reply });
-        match tokio::time::timeout(timeout, outcome).await {
-            Ok(Ok(outcome)) => outcome,
-            Ok(Err(_)) => Err(PayError::unknown(&id, "the wallet stopped after a journal error; open it again")),
-            Err(_) => Err(PayError::unknown(&id, "the timeout expired")),
+        let Payment { to, asset, amount, memo, fee, id, timeout } = payment;
+        let mut request = Request::from(payment_action(self.shared.issuer.account, asset, to, amount, &memo));
+        (request.fee, request.id, request.timeout) = (fee, id, timeout);
+        request.keyless = Some(to).filter(|to| !to.is_public_key());
+        self.execute(request).await
+    }
+
+    /// Like [`Self::pay`], for any actions.
+    pub async fn execute(&self, request: Request) -> Result<Receipt, PayError> {
+        let id = request.id.clone().map_or_else(random_id, Ok)?;
+        self.call(&id, request.timeout, Wish::Execute(request)).await
+    }
+
+    /// Waits for the outcome of an earlier request.
+    pub async fn wait(&self, id: &str, timeout: Option<Duration>) -> Result<Receipt, PayError> {
+        self.call(id, timeout, Wish::Wait).await
+    }
+
+    /// Tries to stop a payment, and returns its final status, which is `Applied` if it was too late. An unused ID can
+    /// never be paid afterward.
+    pub async fn cancel(&self, id: &str, timeout: Option<Duration>) -> Result<PaymentStatus, PayError> {
+        match self.call(id, timeout, Wish::Cancel).await {
+            Ok(_) | Err(PayError::NotApplied { .. }) => {
+                self.status(id).await?.ok_or_else(|| PayError::unknown(id, waiters::NOT_STORED))
+            }
+            Err(error) => Err(error),
         }
+    }
+
+    /// Returns what the store knows about an ID, without contacting a node.
+    pub async fn status(&self, id: &str) -> Result<Option<PaymentStatus>, PayError> {
+        let mut status = self.shared.store.status(self.shared.issuer.account, id).await?;
+        if let Some(PaymentStatus { state: PaymentState::Open(blocker), .. }) = &mut status {
+            *blocker = self.shared.waiters.blocker();
+        }
+        Ok(status)
+    }
+
+    /// Stops the delivery and releases the journal. Calls that wait fail with `OutcomeUnknown`. Open payments stay in the
+    /// store for other wallets.
+    pub async fn close(&self) {
+        self.tasks.lock().await.shutdown().await;
+        self.shared.waiters.clear();
+        self.shared.store.close_journal().await;
+    }
+
+    async fn call(&self, id: &str, timeout: Option<Duration>, wish: Wish) -> Result<Receipt, PayError> {
+        self.shared.store.check_id(id)?;
+        let (reply, outcome) = oneshot::channel();
+        // A closed wallet drops the reply.
+        let _ = self.calls.send(Call { id: id.to_owned(), wish, reply, made: Instant::now() });
+        match tokio::time::timeout(timeout.unwrap_or(Duration::MAX), outcome).await {
+            Ok(outcome) => outcome.unwrap_or_else(|_| Err(PayError::unknown(id, "the wallet is closed"))),
+            Err(_) => Err(match self.shared.waiters.blocker() {
+                Some(blocker) => PayError::unknown(id, format_args!("the timeout expired after {blocker}")),
+                None => PayError::unknown(id, "the timeout expired"),
+            }),
+        }
+    }
+}
+
+impl fmt::Debug for Wallet {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_tuple("Wallet").field(&self.shared.issuer.account).finish()
     }
 }
 
 fn random_id() -> Result<String, PayError> {
     let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).map_err(|error| PayError::not_applied("NotSigned", error))?;
+    getrandom::fill(&mut bytes)
+        .map_err(|error| PayError::NotApplied { reason: "NotSigned".to_owned(), detail: error.to_string() })?;
     Ok(hex::encode(bytes))
 }

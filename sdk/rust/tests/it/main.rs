@@ -3,5 +3,6 @@
 
 mod atomic;
 mod receipts;
+mod retry;
 mod transactions;
 mod vectors;

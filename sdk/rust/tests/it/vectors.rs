@@ -18,6 +18,7 @@ fn vectors() -> Value {
         "atomic": atomic::atomic(),
         "transactions": transactions::transactions(),
         "receipts": receipts::receipts(),
+        "retry": crate::retry::retry(),
         "failures": Failure::ALL.map(Failure::reason).to_vec(),
     })
 }

@@ -39,15 +39,21 @@ impl Edge {
 
     /// Starts the stack on a separate thread, because an async test cannot block on a second runtime.
     pub(crate) fn with_nodes(full_nodes: u16, gateways: usize, requests_per_minute: i32) -> Self {
-        std::thread::spawn(move || Self::begin(full_nodes, gateways, requests_per_minute)).join().unwrap()
+        let rate_limit = json!({"requestsPerMinute": requests_per_minute});
+        std::thread::spawn(move || Self::begin(full_nodes, gateways, &rate_limit)).join().unwrap()
     }
 
-    fn begin(full_nodes: u16, gateways: usize, requests_per_minute: i32) -> Self {
+    /// Starts two full nodes and a gateway whose Network sets no limit.
+    pub(crate) fn with_default_limits() -> Self {
+        Self::begin(2, 1, &json!({}))
+    }
+
+    fn begin(full_nodes: u16, gateways: usize, rate_limit: &Value) -> Self {
         let key = Key::new("first");
         let issuer = Issuer::start(&[&key]);
         let gateway = json!({
             "authentication": {"issuer": ISSUER, "audiences": ["bizra"], "jwksUri": issuer.jwks_uri, "publicExplorer": true},
-            "rateLimit": {"requestsPerMinute": requests_per_minute},
+            "rateLimit": rate_limit,
         });
         let stack = Stack::start(&named("BIZRA_NODE_BINARY"), &Settings { gateway, gateways, full_nodes, devnet: &[] });
         let edge = Self { stack, issuer, key };
@@ -63,7 +69,7 @@ impl Edge {
     }
 
     /// Returns a client for a gateway, with a token for this user.
-    fn client(&self, gateway: usize, user: &str) -> Client {
+    pub(crate) fn client(&self, gateway: usize, user: &str) -> Client {
         Client::new(self.stack.gateways[gateway], Some(&self.key.sign(&claims(ISSUER, user))))
     }
 

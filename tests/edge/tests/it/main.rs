@@ -1,7 +1,9 @@
 //! The gateway in front of real nodes.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod batches;
 mod configuration;
+mod cursors;
 mod fairness;
 mod gateway;
 mod hydra;

@@ -1,23 +1,29 @@
-//! Each SDK makes 1,000 concurrent payments through the gateway, while responses are dropped, a node is killed and the
-//! client is restarted. The chain's events must then show each payment exactly once.
+//! Each SDK makes 1,000 payments with a journal through the gateway, while responses are dropped, a node is killed and
+//! the client is restarted. The chain's events must then show each payment exactly once.
+//!
+//! These programs use only the released API. [`replicas`] tests workers that share a store.
+
+mod oracle;
+mod replicas;
+mod service;
 
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Instant;
 
 use bizra_client::{Address, Client, Signer, v1};
-use bizra_edge::claims;
-use bizra_test_support::{KillOnDrop, named};
+use bizra_edge::{Sdk, Stack, claims};
+use bizra_test_support::{KillOnDrop, repository, wait};
 
 use crate::gateway::{Edge, ISSUER};
 
 const PAYMENTS: usize = 1_000;
 /// The proxy drops a response, and closes its connection, after it has forwarded this many bytes of others.
-const BYTES_BETWEEN_DROPS: usize = 40_000;
+const BYTES_BETWEEN_DROPS: usize = 16_000;
 
 /// Starts a proxy that delivers every request and loses some responses. Returns its address and the number lost.
 fn lossy_proxy(gateway: SocketAddr) -> (SocketAddr, Arc<AtomicUsize>) {
@@ -53,7 +59,7 @@ fn lossy_proxy(gateway: SocketAddr) -> (SocketAddr, Arc<AtomicUsize>) {
 /// Returns the memo and amount of every transfer to `recipient`, in ascending order.
 async fn received(node: &str, recipient: Address) -> Vec<(Vec<u8>, Option<u64>)> {
     let (from, types) = (Some(v1::EventPosition { height: 1, index: 0 }), vec!["Transferred".to_owned()]);
-    let request = v1::SubscribeRequest { from, types, history_only: true, after: false };
+    let request = v1::SubscribeRequest { from, types, history_only: true, ..Default::default() };
     let (mut events, mut found) = (Client::connect(node).await.unwrap().events(request).await.unwrap(), Vec::new());
     while let Some(event) = events.next().await.unwrap() {
         found.extend((event.recipient == recipient.0).then_some((event.memo, event.amount)));
@@ -62,39 +68,58 @@ async fn received(node: &str, recipient: Address) -> Vec<(Vec<u8>, Option<u64>)>
     found
 }
 
-fn pays_exactly_once(sdk: &str, program: impl Fn() -> Command) {
+/// Returns the command of an SDK's `payer` or `worker`.
+fn command(sdk: Sdk, program: &str) -> Command {
+    sdk.command(program, &repository(), Path::new(env!("CARGO_BIN_EXE_bizra-payer")).parent().unwrap())
+}
+
+/// Returns the number of transactions that each full node has admitted.
+fn admitted(stack: &Stack) -> [u64; 2] {
+    [0, 1].map(|node| stack.full_node_count(node, "bizra_transaction_admitted_total").unwrap_or(0))
+}
+
+/// Returns the full node that has admitted the most transactions since `before`, if it has admitted any.
+fn busiest_node(stack: &Stack, before: [u64; 2]) -> Option<u16> {
+    let now = admitted(stack);
+    (now != before).then(|| u16::from(now[1] - before[1] > now[0] - before[0]))
+}
+
+fn pays_exactly_once(sdk: Sdk) {
     let edge = Edge::with_nodes(2, 1, 1_000_000);
-    let (devnet, mut claims) = (edge.stack.devnet(), claims(ISSUER, sdk));
+    let (devnet, mut claims) = (edge.stack.devnet(), claims(ISSUER, "payer"));
     claims["exp"] = (claims["iat"].as_u64().unwrap() + 3_600).into();
     let owner = |name: &str| Signer::from_key_file(devnet.join(name).join("owner.key")).unwrap().address();
-    let start = |address: SocketAddr, recipient: &str| {
-        let mut payer = program();
+    let start = |address: SocketAddr, recipient: &str, count: usize| {
+        let mut payer = command(sdk, "payer");
         payer.arg(format!("http://{address}")).arg(devnet.join("account.key")).arg(owner(recipient).to_bech32m());
-        payer.arg(PAYMENTS.to_string()).arg(devnet.join(recipient).join("journal"));
-        let mut payer =
-            KillOnDrop(payer.env("BIZRA_TOKEN", edge.key.sign(&claims)).stdout(Stdio::piped()).spawn().unwrap());
-        (BufReader::new(payer.0.stdout.take().unwrap()).lines().map(Result::unwrap), payer)
+        payer.arg(count.to_string()).arg(devnet.join(recipient).join("journal"));
+        KillOnDrop(payer.env("BIZRA_TOKEN", edge.key.sign(&claims)).stdout(Stdio::piped()).spawn().unwrap())
     };
-    let finish = |address, recipient| {
-        let (lines, mut payer) = start(address, recipient);
-        assert_eq!(lines.collect::<BTreeSet<_>>().len(), PAYMENTS);
+    let finish = |mut payer: KillOnDrop, count| {
+        let lines = BufReader::new(payer.0.stdout.take().unwrap()).lines().map(Result::unwrap);
+        assert_eq!(lines.collect::<BTreeSet<_>>().len(), count);
         assert!(payer.0.wait().unwrap().success());
     };
-    let started = Instant::now();
-    finish(edge.stack.gateways[0], "v0");
-    let calm = PAYMENTS as f64 / started.elapsed().as_secs_f64();
+    finish(start(edge.stack.gateways[0], "v0", PAYMENTS), PAYMENTS);
 
-    let (started, (proxy, dropped)) = (Instant::now(), lossy_proxy(edge.stack.gateways[0]));
-    let (mut lines, payer) = start(proxy, "v1");
-    lines.nth(10).unwrap();
-    // The gateway sends a user's submissions to one node.
-    let submitted = |node| edge.stack.full_node_metrics(node).count("bizra_transaction_admitted_total", &[]);
-    edge.stack.kill_full_node(u16::from(submitted(1) > submitted(0)));
-    lines.nth(300).unwrap();
-    drop(payer);
-    finish(proxy, "v1");
-    let (faulty, dropped) = (PAYMENTS as f64 / started.elapsed().as_secs_f64(), dropped.load(Ordering::Relaxed));
-    println!("found {sdk}: {calm:.0} payments per second, and {faulty:.0} with faults ({dropped} responses dropped)");
+    // One batch could finish all payments before a fault, so the chain is halted until the fault has happened.
+    let (proxy, dropped) = lossy_proxy(edge.stack.gateways[0]);
+    let start_in_flight = |count| {
+        edge.stack.halt_chain();
+        let (before, mut payer) = (admitted(&edge.stack), start(proxy, "v1", count));
+        let node = wait("a node to admit payments", || busiest_node(&edge.stack, before));
+        assert_eq!(payer.0.try_wait().unwrap(), None);
+        (payer, node)
+    };
+    let (payer, node) = start_in_flight(PAYMENTS / 3);
+    edge.stack.kill_full_node(node);
+    edge.stack.resume_chain();
+    finish(payer, PAYMENTS / 3);
+    // This payer is killed with finished and unfinished payments in its journal.
+    drop(start_in_flight(PAYMENTS));
+    edge.stack.resume_chain();
+    finish(start(proxy, "v1", PAYMENTS), PAYMENTS);
+    let dropped = dropped.load(Ordering::Relaxed);
     assert!(dropped > 2, "{dropped}");
 
     let expected: Vec<_> =
@@ -103,35 +128,24 @@ fn pays_exactly_once(sdk: &str, program: impl Fn() -> Command) {
     for recipient in ["v0", "v1"].map(owner) {
         let complete =
             || Some(runtime.block_on(received(validator, recipient))).filter(|found| found.len() >= PAYMENTS);
-        assert!(bizra_test_support::wait("the validator's events", complete) == expected);
+        assert!(wait("the validator's events", complete) == expected);
     }
-}
-
-/// Runs a script of another SDK.
-fn script(interpreter: &str, path: &str) -> Command {
-    let mut command = Command::new(interpreter);
-    command.arg(format!("{}/../../sdk/{path}", env!("CARGO_MANIFEST_DIR")));
-    command
 }
 
 #[test]
 #[ignore = "makes 2,000 payments; make test-all runs it"]
 fn the_rust_sdk_pays_exactly_once() {
-    pays_exactly_once("Rust", || Command::new(env!("CARGO_BIN_EXE_bizra-payer")));
+    pays_exactly_once(Sdk::Rust);
 }
 
 #[test]
 #[ignore = "makes 2,000 payments; make test-all runs it"]
 fn the_typescript_sdk_pays_exactly_once() {
-    pays_exactly_once("TypeScript", || script("node", "typescript/test/payer.mjs"));
+    pays_exactly_once(Sdk::TypeScript);
 }
 
 #[test]
 #[ignore = "makes 2,000 payments; make test-all runs it"]
 fn the_python_sdk_pays_exactly_once() {
-    pays_exactly_once("Python", || {
-        let mut payer = script("python3", "python/tests/payer.py");
-        payer.env("PYTHONPATH", named("BIZRA_PYTHON_PATH"));
-        payer
-    });
+    pays_exactly_once(Sdk::Python);
 }

@@ -9,18 +9,35 @@ use crate::common::devnet::Devnet;
 use crate::common::process::{Process, command};
 
 /// Runs command lines in the devnet's directory. `@name` stands for the address of `name.key`.
-struct Terminal {
-    devnet: Devnet,
+pub(super) struct Terminal {
+    pub(super) devnet: Devnet,
     addresses: BTreeMap<&'static str, String>,
 }
 
 impl Terminal {
+    pub(super) fn start(arguments: &[&str]) -> Self {
+        let mut devnet = Devnet::make(1, &[&["--accounts", "10"], arguments].concat());
+        devnet.run(0);
+        devnet.wait_ready(0);
+        // The funded account becomes the default key.
+        fs::copy(devnet.path("account.key"), devnet.path("owner.key")).unwrap();
+        let mut terminal = Self { devnet, addresses: BTreeMap::new() };
+        for name in ["holder", "first", "second", "third"] {
+            terminal.ok(&format!("keygen --out {name}.key"));
+        }
+        for name in ["owner", "v0/owner", "holder", "first", "second", "third"] {
+            let address = terminal.ok(&format!("address --key {name}.key"));
+            terminal.addresses.insert(name, address.trim().to_owned());
+        }
+        terminal
+    }
+
     fn expand(&self, text: &str) -> String {
         self.addresses.iter().fold(text.to_owned(), |text, (name, address)| text.replace(&format!("@{name}"), address))
     }
 
     /// Returns standard output and standard error.
-    fn run(&self, line: &str, succeeds: bool) -> [String; 2] {
+    pub(super) fn run(&self, line: &str, succeeds: bool) -> [String; 2] {
         let mut command = command(&self.expand(line).split(' ').collect::<Vec<_>>());
         let output = command.current_dir(self.devnet.path("")).env("BIZRA_NODE", self.devnet.url(0)).output().unwrap();
         let printed = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
@@ -28,12 +45,12 @@ impl Terminal {
         printed
     }
 
-    fn ok(&self, line: &str) -> String {
+    pub(super) fn ok(&self, line: &str) -> String {
         let [output, _] = self.run(line, true);
         output
     }
 
-    fn json(&self, line: &str) -> Value {
+    pub(super) fn json(&self, line: &str) -> Value {
         serde_json::from_str(&self.ok(&format!("{line} -o json"))).unwrap()
     }
 
@@ -42,33 +59,21 @@ impl Terminal {
         assert!(expected.iter().all(|text| output.contains(&self.expand(text))), "{line}: {output}");
     }
 
-    fn fails(&self, line: &str, cause: &str) -> String {
+    pub(super) fn fails(&self, line: &str, cause: &str) -> String {
         let [output, error] = self.run(line, false);
         assert!(error.contains(&self.expand(cause)), "{line}: {error}");
         output
     }
 
     /// Saves a file as a Windows editor does.
-    fn save(&self, name: &str, text: &str) {
+    pub(super) fn save(&self, name: &str, text: &str) {
         fs::write(self.devnet.path(name), format!("\u{feff}{}", self.expand(text).replace('\n', "\r\n"))).unwrap();
     }
 }
 
 #[test]
 fn assets_actions_and_keys_work_from_the_command_line() {
-    let mut devnet = Devnet::make(1, &["--accounts", "10"]);
-    devnet.run(0);
-    devnet.wait_ready(0);
-    // The funded account becomes the default key.
-    fs::copy(devnet.path("account.key"), devnet.path("owner.key")).unwrap();
-    let mut terminal = Terminal { devnet, addresses: BTreeMap::new() };
-    for name in ["holder", "first", "second", "third"] {
-        terminal.ok(&format!("keygen --out {name}.key"));
-    }
-    for name in ["owner", "v0/owner", "holder", "first", "second", "third"] {
-        let address = terminal.ok(&format!("address --key {name}.key"));
-        terminal.addresses.insert(name, address.trim().to_owned());
-    }
+    let mut terminal = Terminal::start(&[]);
     manage_an_asset(&terminal);
     let [failed, applied] = sponsor_a_payout(&terminal);
     reject_bad_input(&terminal);

@@ -14,15 +14,15 @@ use futures::future::join_all;
 
 use crate::common::devnet::Devnet;
 
-struct Setup {
-    devnet: Devnet,
-    client: Client,
-    signer: Signer,
-    to: Address,
+pub(super) struct Setup {
+    pub(super) devnet: Devnet,
+    pub(super) client: Client,
+    pub(super) signer: Signer,
+    pub(super) to: Address,
 }
 
 impl Setup {
-    async fn new() -> Self {
+    pub(super) async fn new() -> Self {
         let mut devnet = Devnet::make(1, &[]);
         devnet.run(0);
         devnet.wait_ready(0);
@@ -37,29 +37,31 @@ impl Setup {
     }
 
     /// Opens a wallet whose journal has these payments: ID, amount, nonce and expiry height.
-    async fn wallet(&self, journal: &str, trust_node: bool, signed: &[(&str, u64, u64, u64)]) -> Wallet {
+    pub(super) async fn wallet(&self, journal: &str, trust_node: bool, signed: &[(&str, u64, u64, u64)]) -> Wallet {
         let mut journal = FileJournal::open(self.devnet.path(journal)).unwrap();
-        for &(id, amount, nonce, expiry_height) in signed {
-            let terms = Terms { chain: ChainId::new("devnet").unwrap(), nonce, fee: 0, expiry_height };
-            let bytes = self.signer.sign(&terms, &AnyAction::Transfer { recipient: self.to, amount, memo: &[] }).await;
-            journal
-                .append(&[JournalEntry { id: id.to_owned(), transaction: hex::encode(bytes.unwrap()), cancels: None }])
-                .unwrap();
+        for payment in signed {
+            journal.append(&[self.entry(*payment).await]).unwrap();
         }
         let options = WalletOptions { journal: Some(Box::new(journal)), trust_node, ..WalletOptions::default() };
         Wallet::open(self.client.clone(), self.signer.clone(), options).await.unwrap()
     }
 
-    fn payment(&self, id: &str, amount: u64) -> Payment {
+    pub(super) async fn entry(&self, (id, amount, nonce, expiry_height): (&str, u64, u64, u64)) -> JournalEntry {
+        let terms = Terms { chain: ChainId::new("devnet").unwrap(), nonce, fee: 0, expiry_height };
+        let bytes = self.signer.sign(&terms, &AnyAction::Transfer { recipient: self.to, amount, memo: &[] }).await;
+        JournalEntry { id: id.to_owned(), transaction: hex::encode(bytes.unwrap()), cancels: None }
+    }
+
+    pub(super) fn payment(&self, id: &str, amount: u64) -> Payment {
         Payment { id: Some(id.to_owned()), ..Payment::new(self.to, amount) }
     }
 
-    async fn received(&self) -> u64 {
+    pub(super) async fn received(&self) -> u64 {
         self.client.account(self.to).await.unwrap().balance
     }
 }
 
-fn reason<T: std::fmt::Debug>(result: Result<T, PayError>) -> String {
+pub(super) fn reason<T: std::fmt::Debug>(result: Result<T, PayError>) -> String {
     match result {
         Err(PayError::NotApplied { reason, .. }) => reason,
         other => panic!("{other:?}"),
@@ -106,7 +108,7 @@ async fn a_payment_and_a_subscription_continue_after_the_node_restarts() {
     let (mut events, wallet) = (setup.client.events(request).await.unwrap(), setup.wallet("journal", false, &[]).await);
     wallet.pay(setup.payment("first", 1)).await.unwrap();
     assert_eq!(events.next().await.unwrap().unwrap().amount, Some(1));
-    let second = setup.wallet("second", false, &[("second", 2, 1, 9_000)]).await;
+    let second = setup.wallet("second", false, &[]).await;
     setup.devnet.stop(0);
     let impatient = Payment { timeout: Some(Duration::from_millis(100)), ..setup.payment("second", 2) };
     assert!(matches!(second.pay(impatient).await, Err(PayError::OutcomeUnknown { id, .. }) if id == "second"));

@@ -1,5 +1,5 @@
 //! The certificates of a connection to a store. Files are read for each connection, because on Kubernetes they can
-//! appear or be renewed while the projection runs.
+//! appear or be renewed while the client runs.
 
 use std::path::{Path, PathBuf};
 
@@ -9,9 +9,12 @@ use bizra_proto::text;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use crate::sink::SinkError;
+/// A TLS file or setting is unusable.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct TlsError(pub(crate) String);
 
-/// The files with a private CA and with the projection's own certificate.
+/// The files with a private CA and with the client's own certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsFiles {
     /// CA certificates to trust in addition to the system's. Ignored if the file does not exist.
@@ -21,40 +24,40 @@ pub struct TlsFiles {
 }
 
 /// Reads a text file whose absence only a person can fix.
-pub(crate) fn read(path: &Path) -> Result<String, SinkError> {
-    text::read(path).map_err(|error| SinkError::Refused(format!("cannot read {}: {error}", path.display())))
+pub fn read(path: &Path) -> Result<String, TlsError> {
+    text::read(path).map_err(|error| TlsError(format!("cannot read {}: {error}", path.display())))
 }
 
 /// Reads the certificates in a PEM file.
-pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, SinkError> {
+pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let found = CertificateDer::pem_slice_iter(read(path)?.as_bytes()).collect::<Result<Vec<_>, _>>();
-    let none = || SinkError::Refused(format!("{} does not hold PEM certificates", path.display()));
+    let none = || TlsError(format!("{} does not hold PEM certificates", path.display()));
     found.ok().filter(|found| !found.is_empty()).ok_or_else(none)
 }
 
 impl TlsFiles {
     /// The CA file, if it exists.
-    pub(crate) fn ca(&self) -> Option<&Path> {
+    pub fn ca(&self) -> Option<&Path> {
         self.ca.as_deref().filter(|file| file.exists())
     }
 
     /// True if there is a private CA or a client certificate.
-    pub(crate) fn has_files(&self) -> bool {
+    pub fn has_files(&self) -> bool {
         self.ca().is_some() || self.identity.is_some()
     }
 
     /// The private CAs.
-    pub(crate) fn private_roots(&self) -> Result<Vec<CertificateDer<'static>>, SinkError> {
+    pub fn private_roots(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         self.ca().map_or(Ok(Vec::new()), certificates)
     }
 
     /// The private CAs and the system's.
-    pub(crate) fn roots(&self) -> Result<Vec<CertificateDer<'static>>, SinkError> {
+    pub fn roots(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         Ok([self.private_roots()?, rustls_native_certs::load_native_certs().certs].concat())
     }
 
     /// [`Self::roots`] as PEM.
-    pub(crate) fn roots_pem(&self) -> Result<String, SinkError> {
+    pub fn roots_pem(&self) -> Result<String, TlsError> {
         let lines = |root: &CertificateDer<'_>| {
             // 48 bytes are one line of 64 characters.
             let body = root.chunks(48).map(|line| BASE64_STANDARD.encode(line)).collect::<Vec<_>>().join("\n");
@@ -64,8 +67,7 @@ impl TlsFiles {
     }
 
     /// The client certificate and its key, as PEM.
-    #[cfg(feature = "all-stores")]
-    pub(crate) fn identity_pem(&self) -> Result<Option<(String, String)>, SinkError> {
+    pub fn identity_pem(&self) -> Result<Option<(String, String)>, TlsError> {
         self.identity.as_ref().map(|(certificate, key)| Ok((read(certificate)?, read(key)?))).transpose()
     }
 }

@@ -15,7 +15,7 @@ const IGNORED: [&str; 5] = ["client_encoding", "fallback_application_name", "gss
 
 /// What is verified of the server's certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verification {
+pub(crate) enum Verification {
     /// Its CA and host name if a private CA is configured, and otherwise nothing. These modes fall back to plaintext,
     /// so they do not protect against an impostor in any case.
     Opportunistic,
@@ -27,10 +27,10 @@ pub(super) enum Verification {
 
 /// The contents of a connection string.
 #[derive(Clone, Debug)]
-pub(super) struct ConnectionString {
-    pub(super) config: Config,
-    pub(super) verification: Verification,
-    pub(super) files: TlsFiles,
+pub struct ConnectionString {
+    pub(crate) config: Config,
+    pub(crate) verification: Verification,
+    pub(crate) files: TlsFiles,
 }
 
 /// One parameter: its text in the connection string, its name and its decoded value.
@@ -38,7 +38,7 @@ type Parameter<'a> = (&'a str, &'a str, String);
 
 impl ConnectionString {
     /// Parses `text`. Its TLS files take precedence over `files`. No error repeats a value, which could be a password.
-    pub(super) fn parse(text: &str, mut files: TlsFiles) -> Result<Self, String> {
+    pub fn parse(text: &str, mut files: TlsFiles) -> Result<Self, String> {
         let (start, separator, parameters) = split(text.trim());
         let (mut rest, mut mode, mut certificate, mut key) = (Vec::new(), None, None, None);
         for (written, name, value) in parameters {
@@ -74,7 +74,7 @@ impl ConnectionString {
 }
 
 /// The file that `sslrootcert` names. A URL from another program may name a path of that program's container, for which
-/// the projection's own CA file stands in.
+/// the client's own CA file stands in.
 fn existing(path: String, own: Option<&std::path::Path>) -> Result<PathBuf, String> {
     let path = PathBuf::from(path);
     let found = if path.exists() { Some(path.clone()) } else { own.map(ToOwned::to_owned) };

@@ -1,0 +1,75 @@
+//! The time and peak memory of a process that opens a store and pays once, with and without many completed IDs.
+//!
+//! The stores are in the page cache. The memory of the PostgreSQL server is not included.
+
+use std::time::Instant;
+
+use bizra_edge::Sdk;
+use serde_json::{Value, json};
+
+use crate::setup::{Database, RECIPIENT, Setup, expect_applied};
+use crate::{Arguments, alternate, spread};
+
+#[derive(Default)]
+struct Run {
+    milliseconds: f64,
+    peak_mebibytes: f64,
+}
+
+pub(crate) fn measure(setup: &mut Setup, arguments: &Arguments) -> Vec<Value> {
+    println!("\nStarting a process, opening its store and paying once\n");
+    println!("| SDK | Store | Completed IDs | Milliseconds | Peak memory, MiB |\n|{}", " --- |".repeat(5));
+    let (sizes, mut results) = ([0, arguments.ids], Vec::new());
+    for database in Database::ALL {
+        let stores = sizes.map(|ids| fill(setup, arguments.sdks[0], database, ids));
+        for &sdk in &arguments.sdks {
+            let rounds: Vec<[Run; 2]> = alternate(arguments.runs, |case| pay_once(setup, sdk, &stores[case]));
+            for (case, ids) in sizes.iter().enumerate() {
+                let runs = || rounds.iter().map(|round| &round[case]);
+                let time = spread(runs().map(|run| run.milliseconds), 0);
+                let memory = spread(runs().map(|run| run.peak_mebibytes), 1);
+                println!("| {sdk:?} | {database:?} | {ids} | {time} | {memory} |");
+                results.extend(runs().map(|run| {
+                    json!({
+                        "sdk": format!("{sdk:?}"), "store": format!("{database:?}"), "ids": ids,
+                        "milliseconds": run.milliseconds, "peakMebibytes": run.peak_mebibytes,
+                    })
+                }));
+            }
+        }
+    }
+    results
+}
+
+/// Returns a store with copies of a real payment's record. Their nonces are negative, so that they are below the
+/// account's nonce, as if the chain had executed them.
+fn fill(setup: &mut Setup, sdk: Sdk, database: Database, ids: u64) -> String {
+    let store = setup.new_store(database);
+    pay_once(setup, sdk, &store);
+    let copy = format!(
+        "WITH RECURSIVE numbers (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM numbers WHERE n < {ids})
+        INSERT INTO bizra_payments SELECT 'order-' || n, account, sender, n - {ids}, revision, open, cost, body
+        FROM numbers, bizra_payments WHERE n < {ids}"
+    );
+    database.execute(&store, &copy);
+    database.execute(&store, "DELETE FROM bizra_payments WHERE nonce >= 0");
+    assert_eq!(database.execute(&store, "SELECT count(*) FROM bizra_payments WHERE open = 0"), ids.to_string());
+    if matches!(database, Database::PostgreSQL) {
+        // Otherwise, the server would do this work during the measurements.
+        database.execute(&store, "VACUUM ANALYZE bizra_payments");
+        database.execute(&store, "CHECKPOINT");
+    }
+    store
+}
+
+fn pay_once(setup: &mut Setup, sdk: Sdk, store: &str) -> Run {
+    let started = Instant::now();
+    let worker = setup.start_worker(sdk, store);
+    worker.pay(RECIPIENT, [(setup.next_serial(), 1)]);
+    expect_applied(&worker);
+    let milliseconds = started.elapsed().as_secs_f64() * 1_000.0;
+    let status = std::fs::read_to_string(format!("/proc/{}/status", worker.pid())).unwrap();
+    let peak_kibibytes = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB")).unwrap();
+    worker.finish();
+    Run { milliseconds, peak_mebibytes: peak_kibibytes.trim().parse::<f64>().unwrap() / 1_024.0 }
+}

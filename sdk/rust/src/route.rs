@@ -1,0 +1,99 @@
+//! Which of the listed addresses a client uses, and how fast that gateway lets it send.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tonic::metadata::MetadataMap;
+use tonic::transport::Channel;
+
+use crate::connection::endpoint;
+
+/// A client spreads its requests as if this many shared the rate limit. More clients slow down further as it runs out.
+const SHARERS: u32 = 4;
+/// The longest period of a rate limit that a client believes.
+const PERIOD_MAX_SECONDS: u32 = 60;
+
+#[derive(Debug)]
+pub(crate) struct Route {
+    /// All nodes that the user listed.
+    pub(crate) urls: Vec<String>,
+    current: Mutex<Current>,
+}
+
+#[derive(Debug)]
+struct Current {
+    /// Counts the addresses that were left.
+    turn: usize,
+    channel: Channel,
+    next_request: Instant,
+}
+
+impl Route {
+    pub(crate) fn new(urls: Vec<String>, turn: usize, channel: Channel) -> Self {
+        Self { urls, current: Mutex::new(Current { turn, channel, next_request: Instant::now() }) }
+    }
+
+    fn current(&self) -> MutexGuard<'_, Current> {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn channel(&self) -> Channel {
+        self.current().channel.clone()
+    }
+
+    pub(crate) fn turn(&self) -> usize {
+        self.current().turn
+    }
+
+    /// Moves to the next address, unless another failed call of the same turn has done so. A single address gets a new
+    /// connection, which a load balancer may give to another node.
+    pub(crate) fn leave(&self, turn: usize) {
+        let mut current = self.current();
+        if current.turn == turn {
+            current.turn += 1;
+            match endpoint(&self.urls[current.turn % self.urls.len()]) {
+                Ok(endpoint) => current.channel = endpoint.connect_lazy(),
+                Err(error) => tracing::warn!(error, "cannot use the next node"),
+            }
+        }
+    }
+
+    pub(crate) fn note_rate_limit(&self, headers: &MetadataMap) {
+        self.current().next_request = Instant::now() + pause(headers).unwrap_or_default();
+    }
+
+    /// Waits until another request fits the gateway's rate limit.
+    pub(crate) async fn pace(&self) {
+        let next_request = self.current().next_request;
+        if next_request > Instant::now() {
+            tokio::time::sleep_until(next_request).await;
+        }
+    }
+}
+
+fn pause(headers: &MetadataMap) -> Option<Duration> {
+    let number = |name| headers.get(name)?.to_str().ok()?.split([',', ';']).next()?.trim().parse::<u32>().ok();
+    let (limit, remaining) = (number("x-ratelimit-limit")?, number("x-ratelimit-remaining")?);
+    let reset = Duration::from_secs(number("x-ratelimit-reset")?.min(PERIOD_MAX_SECONDS).into());
+    (remaining < limit / 2).then(|| reset * SHARERS / (remaining + SHARERS))
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic::metadata::MetadataValue;
+
+    use super::*;
+
+    #[test]
+    fn requests_are_spread_once_half_of_the_limit_is_used() {
+        let after = |remaining: u32| {
+            let mut headers = MetadataMap::new();
+            headers.insert("x-ratelimit-limit", MetadataValue::from_static("1000, 1000;w=60"));
+            headers.insert("x-ratelimit-remaining", remaining.into());
+            headers.insert("x-ratelimit-reset", 30.into());
+            pause(&headers).map(|pause| pause.as_millis())
+        };
+        assert_eq!([500, 396, 0].map(after), [None, Some(300), Some(30_000)]);
+    }
+}

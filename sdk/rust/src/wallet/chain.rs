@@ -1,0 +1,99 @@
+//! What a wallet has last read about the chain and its sender.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use bizra_proto::v1;
+use bizra_simplex::types::Digest;
+use bizra_transaction::{Address, ChainId};
+use tokio::sync::watch;
+
+use crate::client::Client;
+use crate::error::ClientError;
+
+#[derive(Clone, Copy)]
+pub(super) struct Snapshot {
+    pub(super) rules: Rules,
+    pub(super) account: v1::GetAccountResponse,
+    /// When the request for the account began.
+    pub(super) taken: Instant,
+}
+
+/// The part of a snapshot that rarely changes.
+#[derive(Clone, Copy)]
+pub(super) struct Rules {
+    pub(super) chain: ChainId,
+    pub(super) genesis_hash: Option<Digest>,
+    pub(super) minimum_fee: u64,
+    pub(super) taken: Instant,
+}
+
+impl Rules {
+    async fn read(client: &Client) -> Result<Self, ClientError> {
+        let (taken, chain) = (Instant::now(), client.chain().await?);
+        let minimum_fee = chain.policy.as_ref().map_or(0, |policy| policy.minimum_fee);
+        Ok(Self { chain: Client::chain_id(&chain)?, genesis_hash: Client::genesis_hash(&chain), minimum_fee, taken })
+    }
+}
+
+impl Snapshot {
+    /// The chain's name in a store.
+    pub(super) fn name(&self) -> String {
+        format!("{}/{}", self.rules.chain, hex::encode(self.rules.genesis_hash.unwrap_or_default().0))
+    }
+
+    /// The first nonce without a transaction on the node. Older nodes do not report it.
+    pub(super) fn next_nonce(&self) -> u64 {
+        self.account.next_nonce.max(self.account.nonce)
+    }
+}
+
+pub(super) struct Chain {
+    pub(super) client: Client,
+    sender: Address,
+    snapshot: watch::Sender<Snapshot>,
+    /// The height of the latest receipt.
+    seen_height: AtomicU64,
+}
+
+impl Chain {
+    pub(super) async fn open(client: Client, sender: Address, min_height: u64) -> Result<Self, ClientError> {
+        let (taken, account) = (Instant::now(), client.recent_account(sender, min_height).await?);
+        let snapshot = watch::Sender::new(Snapshot { rules: Rules::read(&client).await?, account, taken });
+        Ok(Self { client, sender, snapshot, seen_height: account.height.into() })
+    }
+
+    pub(super) fn snapshot(&self) -> Snapshot {
+        *self.snapshot.borrow()
+    }
+
+    /// The height can fall, because the chain may have been restored from a backup.
+    pub(super) fn note_height(&self, height: u64) {
+        self.seen_height.store(height, Ordering::Relaxed);
+    }
+
+    /// Reads the account, and the rules if they are older than `rules_age_max`.
+    pub(super) async fn refresh(&self, rules_age_max: Duration) -> Result<Snapshot, ClientError> {
+        self.client.route.pace().await;
+        let (known, taken) = (self.snapshot(), Instant::now());
+        let account = self.client.recent_account(self.sender, self.seen_height.load(Ordering::Relaxed)).await?;
+        let is_recent = known.rules.taken.elapsed() < rules_age_max;
+        let rules = if is_recent { known.rules } else { Rules::read(&self.client).await? };
+        let snapshot = Snapshot { rules, account, taken };
+        if snapshot.name() != known.name() {
+            let (found, expected) = (snapshot.name(), known.name());
+            return Err(ClientError::InvalidResponse(format!("chain {found}, but the wallet belongs to {expected}")));
+        }
+        self.snapshot.send_replace(snapshot);
+        Ok(snapshot)
+    }
+
+    /// True if the sender owns a validator, and can therefore send without a balance.
+    pub(super) async fn is_owner(&self) -> Result<bool, ClientError> {
+        let request = v1::GetValidatorRequest { owner: self.sender.0.to_vec(), height: 0 };
+        match self.client.call(self.client.ledger().get_validator(request)).await {
+            Err(error) if error.code() == Some(tonic::Code::NotFound) => Ok(false),
+            found => Ok(found?.registered),
+        }
+    }
+}

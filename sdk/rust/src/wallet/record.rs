@@ -1,0 +1,179 @@
+//! What a store holds for one ID.
+
+use bizra_transaction::{Address, AnyAction, AnyTransaction, TransactionId};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::request::with_party;
+use super::{PaymentState, PaymentStatus};
+use crate::client::Receipt;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Record {
+    pub(super) id: String,
+    pub(super) account: Address,
+    pub(super) sender: Address,
+    /// `None` if nothing was signed.
+    pub(super) nonce: Option<u64>,
+    pub(super) revision: u64,
+    pub(super) is_open: bool,
+    /// What the payment takes from the sender's balance of the coin.
+    pub(super) cost: u64,
+    pub(super) body: Body,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct Body {
+    /// Transactions with one nonce, oldest first.
+    pub(super) versions: Vec<Version>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) fixed_fee: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) outcome: Option<Outcome>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Version {
+    #[serde(with = "in_hex")]
+    pub(super) transaction: Bytes,
+    /// The reason, if this is a cancellation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) cancels: Option<String>,
+}
+
+/// A payment was applied if it has a receipt and no reason.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Outcome {
+    #[serde(flatten)]
+    place: Option<Place>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) reason: Option<String>,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    detail: String,
+}
+
+/// Where a version was executed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Place {
+    version: usize,
+    height: String,
+    index: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failed_action: Option<u32>,
+}
+
+impl Record {
+    /// A record without versions or an outcome.
+    pub(super) fn new(id: &str, account: Address, sender: Address) -> Self {
+        Self {
+            id: id.to_owned(),
+            account,
+            sender,
+            nonce: None,
+            revision: 0,
+            is_open: false,
+            cost: 0,
+            body: Body::default(),
+        }
+    }
+
+    /// The first version, which states the request.
+    pub(super) fn requested(&self) -> Option<AnyTransaction<'_>> {
+        AnyTransaction::decode_any(&self.body.versions.first()?.transaction).ok()
+    }
+
+    pub(super) fn newest(&self) -> Option<AnyTransaction<'_>> {
+        AnyTransaction::decode_any(&self.body.versions.last()?.transaction).ok()
+    }
+
+    pub(super) fn transactions(&self) -> Vec<Bytes> {
+        self.body.versions.iter().map(|version| version.transaction.clone()).collect()
+    }
+
+    /// The reason, if the newest version is a cancellation.
+    pub(super) fn cancels(&self) -> Option<String> {
+        self.body.versions.last()?.cancels.clone()
+    }
+
+    pub(super) fn is_parked(&self) -> bool {
+        !self.is_open && self.body.outcome.is_none()
+    }
+
+    /// True if a request for this action of the account repeats the record's.
+    pub(super) fn matches(&self, action: AnyAction<'_>) -> bool {
+        self.requested().is_none_or(|first| with_party(first.action, first.sender) == with_party(action, self.account))
+    }
+
+    pub(super) fn add(&mut self, version: Version) {
+        if version.cancels.is_some() {
+            self.cost = 0;
+        }
+        self.body.versions.push(version);
+    }
+
+    /// Ends the payment without a receipt of its own.
+    pub(super) fn refuse(&mut self, reason: &str, detail: impl Into<String>) {
+        self.end(Outcome { place: None, reason: Some(reason.to_owned()), detail: detail.into() });
+    }
+
+    /// Ends the payment with the receipt of one of its versions.
+    pub(super) fn finalize(&mut self, version: usize, receipt: &Receipt) {
+        let Receipt { id, height, index, failed_action, .. } = *receipt;
+        if let Some(reason) = self.body.versions[version].cancels.clone() {
+            return self.refuse(&reason, format!("the payment was canceled at height {height}"));
+        }
+        self.end(Outcome {
+            place: Some(Place { version, height: height.to_string(), index, failed_action }),
+            reason: receipt.failure.clone(),
+            detail: receipt
+                .failure
+                .as_ref()
+                .map(|_| format!("transaction {id} failed at height {height}"))
+                .unwrap_or_default(),
+        });
+    }
+
+    fn end(&mut self, outcome: Outcome) {
+        if outcome.reason.is_some() {
+            self.cost = 0;
+        }
+        (self.is_open, self.body.outcome) = (false, Some(outcome));
+    }
+
+    pub(super) fn state(&self) -> PaymentState {
+        let Outcome { place, reason, detail } = self.body.outcome.clone().unwrap_or_default();
+        let receipt = place.and_then(|Place { version, height, index, failed_action }| {
+            let transaction = self.body.versions.get(version)?.transaction.clone();
+            let (id, height) = (TransactionId::of(&transaction), height.parse().ok()?);
+            Some(Receipt { id, height, index, failure: reason.clone(), failed_action, transaction })
+        });
+        match (reason, receipt) {
+            (Some(reason), receipt) => PaymentState::NotApplied { reason, detail, receipt },
+            (None, Some(receipt)) => PaymentState::Applied(receipt),
+            (None, None) if self.is_open => PaymentState::Open(None),
+            (None, None) => PaymentState::Unknown,
+        }
+    }
+
+    pub(super) fn status(&self) -> PaymentStatus {
+        let signed = self.body.versions.iter().filter(|_| self.nonce.is_some());
+        let transactions = signed.map(|version| TransactionId::of(&version.transaction)).collect();
+        PaymentStatus { state: self.state(), nonce: self.nonce, transactions }
+    }
+}
+
+mod in_hex {
+    use bytes::Bytes;
+    use serde::de::Error as _;
+    use serde::{Deserialize as _, Deserializer, Serializer};
+
+    pub(super) fn serialize<S: Serializer>(bytes: &Bytes, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&hex::encode(bytes))
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, D::Error> {
+        hex::decode(String::deserialize(deserializer)?).map(Bytes::from).map_err(D::Error::custom)
+    }
+}

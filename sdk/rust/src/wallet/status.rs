@@ -1,0 +1,108 @@
+//! What a wallet reports about a payment.
+
+use std::fmt;
+
+use bizra_transaction::TransactionId;
+
+use super::store::StoreError;
+use crate::client::Receipt;
+use crate::error::ClientError;
+
+/// Why a payment did not return an `Applied` receipt.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum PayError {
+    /// The payment was not applied and never will be. Unless nothing was signed, this rests on one node's word.
+    #[error("the payment was not applied: {reason}: {detail}")]
+    NotApplied {
+        /// A stable name, such as `InsufficientBalance`.
+        reason: String,
+        /// A description for people.
+        detail: String,
+    },
+    /// The payment may have been applied, or may still be.
+    #[error("the outcome of the payment is unknown: {cause}; pay again with the ID {id:?}, and never with a new one")]
+    OutcomeUnknown {
+        /// The payment's ID.
+        id: String,
+        /// What happened.
+        cause: String,
+    },
+    /// The ID belongs to a payment with other actions or another memo.
+    #[error("the ID {0:?} belongs to a different payment; use a new ID")]
+    IdInUse(String),
+    /// The wallet could not use its journal or store.
+    #[error("cannot use the journal or store: {0}")]
+    Journal(String),
+    /// The wallet could not read its account, and signed nothing. Repeat the call with the same ID.
+    #[error(transparent)]
+    Client(#[from] ClientError),
+}
+
+impl PayError {
+    pub(super) fn unknown(id: &str, cause: impl fmt::Display) -> Self {
+        Self::OutcomeUnknown { id: id.to_owned(), cause: cause.to_string() }
+    }
+}
+
+impl From<StoreError> for PayError {
+    fn from(error: StoreError) -> Self {
+        Self::Journal(error.to_string())
+    }
+}
+
+/// What the store knows about an ID.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PaymentStatus {
+    /// The outcome, or why there is none.
+    pub state: PaymentState,
+    /// The sender's nonce, unless nothing was signed.
+    pub nonce: Option<u64>,
+    /// The transactions that were signed with that nonce, oldest first.
+    pub transactions: Vec<TransactionId>,
+}
+
+/// The state of a payment. `Applied` and `NotApplied` never change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PaymentState {
+    /// It is being delivered. The value is what held it up in this wallet's last attempt.
+    Open(Option<Blocker>),
+    /// It was applied.
+    Applied(Receipt),
+    /// It was not applied and never will be.
+    NotApplied {
+        /// A stable name, such as `InsufficientBalance` or `Canceled`.
+        reason: String,
+        /// A description for people.
+        detail: String,
+        /// The receipt, if the ledger executed the payment and it failed.
+        receipt: Option<Receipt>,
+    },
+    /// Its nonce is used, and no node has told by which transaction. Waiting for the ID asks again.
+    Unknown,
+}
+
+/// What holds up a sender's open payments.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Blocker {
+    /// The nonce that must be used first, if the cause is a transaction.
+    pub nonce: Option<u64>,
+    /// The ID that has this nonce, if the store has one.
+    pub id: Option<String>,
+    /// The node's last rejection, `Pending` for an admitted transaction, or `RequestFailed`.
+    pub reason: String,
+    /// A description for people.
+    pub detail: String,
+}
+
+impl fmt::Display for Blocker {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}: {}", self.reason, self.detail)?;
+        match (self.nonce, &self.id) {
+            (Some(nonce), Some(id)) => write!(formatter, " (nonce {nonce}, ID {id:?})"),
+            (Some(nonce), None) => write!(formatter, " (nonce {nonce})"),
+            (None, _) => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! The PostgreSQL driver. It keeps no state on a connection, so it works through a pooler in transaction mode.
+
+use std::time::Duration;
+
+use bizra_database::tls::TlsFiles;
+use bizra_database::{ConnectError, Connection, ConnectionString, with_cause};
+use futures::future::{BoxFuture, FutureExt as _};
+use tokio::sync::Mutex;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::{Client, Error};
+
+use super::StoreError;
+use super::sql::{Driver, Rows, statement};
+
+const STATEMENTS: &str = include_str!("../../../../sql/postgres.sql");
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
+const CONFLICTS: [SqlState; 3] =
+    [SqlState::UNIQUE_VIOLATION, SqlState::T_R_DEADLOCK_DETECTED, SqlState::T_R_SERIALIZATION_FAILURE];
+/// The error classes of invalid data, a rejected login, a missing database or schema, and a missing table or privilege.
+const PERMANENT: [&str; 5] = ["22", "28", "3D", "3F", "42"];
+
+pub(super) struct Postgres {
+    settings: ConnectionString,
+    connection: Mutex<Option<Connection>>,
+}
+
+impl Postgres {
+    pub(super) fn new(url: &str) -> Result<Self, StoreError> {
+        let settings = ConnectionString::parse(url, TlsFiles::default()).map_err(StoreError::Unusable)?;
+        Ok(Self { settings, connection: Mutex::default() })
+    }
+
+    /// Keeps the connection only after a success, because after a failover it may lead to a standby.
+    async fn run<T>(&self, work: impl FnOnce(&Client) -> BoxFuture<'_, Result<T, Error>>) -> Result<T, StoreError> {
+        let mut kept = self.connection.lock().await;
+        let attempt = async {
+            let connection = match kept.take().filter(|connection| !connection.client.is_closed()) {
+                Some(connection) => connection,
+                None => Connection::open(&self.settings, "bizra-wallet").await?,
+            };
+            let result = work(&connection.client).await?;
+            *kept = Some(connection);
+            Ok(result)
+        };
+        let late =
+            |_| StoreError::Unavailable(format!("PostgreSQL did not respond within {} s", STATEMENT_TIMEOUT.as_secs()));
+        tokio::time::timeout(STATEMENT_TIMEOUT, attempt).await.map_err(late)?.map_err(|error: ConnectError| {
+            let is_permanent = |code: &SqlState| PERMANENT.iter().any(|class| code.code().starts_with(class));
+            let message = format!("PostgreSQL: {}", with_cause(&error));
+            match error {
+                ConnectError::Server(error) if !error.code().is_some_and(is_permanent) => {
+                    StoreError::Unavailable(message)
+                }
+                _ => StoreError::Unusable(message),
+            }
+        })
+    }
+}
+
+async fn query(client: &Client, name: &str, parameters: Vec<String>) -> Result<Option<Rows>, Error> {
+    let typed: Vec<_> = parameters.iter().map(|text| (text as &(dyn ToSql + Sync), Type::TEXT)).collect();
+    let rows = match client.query_typed(statement(STATEMENTS, name), &typed).await {
+        Err(error) if error.code().is_some_and(|code| CONFLICTS.contains(code)) => return Ok(None),
+        rows => rows?,
+    };
+    let texts =
+        |row: &tokio_postgres::Row| (0..row.len()).map(|at| row.try_get(at).map(Option::unwrap_or_default)).collect();
+    rows.iter().map(texts).collect::<Result<Rows, _>>().map(Some)
+}
+
+impl Driver for Postgres {
+    fn query(&self, name: &'static str, parameters: Vec<String>) -> BoxFuture<'_, Result<Option<Rows>, StoreError>> {
+        self.run(move |client| query(client, name, parameters).boxed()).boxed()
+    }
+
+    fn create_tables(&self) -> BoxFuture<'_, Result<(), StoreError>> {
+        self.run(|client| client.batch_execute(statement(STATEMENTS, "create")).boxed()).boxed()
+    }
+}

@@ -1,0 +1,84 @@
+//! The SQLite driver.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use futures::future::{BoxFuture, FutureExt as _};
+use rusqlite::{Connection, ErrorCode};
+
+use super::sql::{Driver, Rows, statement};
+use super::{StoreError, blocking};
+use crate::client::{RETRY_PAUSE, RETRY_TIME};
+
+const STATEMENTS: &str = include_str!("../../../../sql/sqlite.sql");
+
+pub(super) struct Sqlite {
+    path: PathBuf,
+    connection: Arc<Mutex<Option<Connection>>>,
+}
+
+impl Sqlite {
+    pub(super) fn new(path: &Path) -> Result<Self, StoreError> {
+        // SQLite would take an empty name, or `:memory:`, as a database that is not saved.
+        let path =
+            std::path::absolute(path).map_err(|error| StoreError::Unusable(format!("invalid store path: {error}")))?;
+        Ok(Self { path, connection: Arc::default() })
+    }
+
+    async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Connection) -> rusqlite::Result<T> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        let path = self.path.clone();
+        let result = blocking(&self.connection, move |connection| match connection {
+            Some(connection) => work(connection),
+            None => work(connection.insert(connect(&path)?)),
+        });
+        result.await?.map_err(|error| {
+            let path = self.path.display();
+            match error.sqlite_error_code() {
+                Some(ErrorCode::DatabaseBusy | ErrorCode::DiskFull) => {
+                    StoreError::Unavailable(format!("{path}: {error}"))
+                }
+                _ => StoreError::Unusable(format!(
+                    "cannot use the store {path}: {error}; it must be a SQLite file in a writable directory"
+                )),
+            }
+        })
+    }
+}
+
+fn connect(path: &Path) -> rusqlite::Result<Connection> {
+    let (connection, start) = (Connection::open(path)?, Instant::now());
+    // The change of a new file's journal mode does not wait for other processes.
+    while let Err(error) = connection.execute_batch(statement(STATEMENTS, "connect")) {
+        if error.sqlite_error_code() != Some(ErrorCode::DatabaseBusy) || start.elapsed() > RETRY_TIME {
+            return Err(error);
+        }
+        std::thread::sleep(RETRY_PAUSE);
+    }
+    Ok(connection)
+}
+
+impl Driver for Sqlite {
+    fn query(&self, name: &'static str, parameters: Vec<String>) -> BoxFuture<'_, Result<Option<Rows>, StoreError>> {
+        self.run(move |connection| {
+            // SQLite numbers `$1` by its place in the text, and `?1` by its digit.
+            let mut prepared = connection
+                .prepare(&statement(STATEMENTS, name).replace("$1", "?1").replace("$2", "?2").replace("$3", "?3"))?;
+            let columns = prepared.column_count();
+            let texts =
+                |row: &rusqlite::Row<'_>| (0..columns).map(|at| row.get(at).map(Option::unwrap_or_default)).collect();
+            match prepared.query_map(rusqlite::params_from_iter(parameters), texts)?.collect::<Result<Rows, _>>() {
+                Err(error) if error.sqlite_error_code() == Some(ErrorCode::ConstraintViolation) => Ok(None),
+                rows => rows.map(Some),
+            }
+        })
+        .boxed()
+    }
+
+    fn create_tables(&self) -> BoxFuture<'_, Result<(), StoreError>> {
+        self.run(|connection| connection.execute_batch(statement(STATEMENTS, "create"))).boxed()
+    }
+}

@@ -1,0 +1,97 @@
+//! The calls that wait for stored payments, and what holds them up.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use tokio::sync::oneshot;
+
+use super::record::Record;
+use super::{Blocker, PayError, PaymentState};
+use crate::client::Receipt;
+use crate::signer::Signer;
+
+pub(super) type Reply = oneshot::Sender<Result<Receipt, PayError>>;
+
+pub(super) const NOT_STORED: &str = "the store has no payment with this ID";
+
+#[derive(Default)]
+pub(super) struct Waiters(Mutex<Inner>);
+
+#[derive(Default)]
+struct Inner {
+    by_id: HashMap<String, Waiting>,
+    blocker: Option<Blocker>,
+}
+
+/// An entry outlives its calls, so that the wallet keeps the co-signers until the payment ends.
+#[derive(Default)]
+struct Waiting {
+    nonce: u64,
+    co_signers: Vec<Signer>,
+    replies: Vec<(Instant, Reply)>,
+}
+
+/// The result of a call for this record, unless it is open.
+pub(super) fn result(record: &Record) -> Option<Result<Receipt, PayError>> {
+    Some(match record.state() {
+        PaymentState::Open(_) => return None,
+        PaymentState::Applied(receipt) => Ok(receipt),
+        PaymentState::NotApplied { reason, detail, .. } => Err(PayError::NotApplied { reason, detail }),
+        PaymentState::Unknown => {
+            Err(PayError::unknown(&record.id, "the node has pruned its block; use an archive node"))
+        }
+    })
+}
+
+impl Waiters {
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn add(&self, record: &Record, reply: Reply, co_signers: Vec<Signer>) {
+        let mut inner = self.lock();
+        let waiting = inner.by_id.entry(record.id.clone()).or_default();
+        waiting.nonce = record.nonce.unwrap_or(0);
+        if !co_signers.is_empty() {
+            waiting.co_signers = co_signers;
+        }
+        waiting.replies.retain(|(_, reply)| !reply.is_closed());
+        waiting.replies.push((Instant::now(), reply));
+    }
+
+    pub(super) fn ids_through(&self, nonce: u64) -> Vec<String> {
+        self.lock().by_id.iter().filter(|(_, waiting)| waiting.nonce <= nonce).map(|(id, _)| id.clone()).collect()
+    }
+
+    pub(super) fn co_signers(&self, id: &str) -> Vec<Signer> {
+        self.lock().by_id.get(id).map(|waiting| waiting.co_signers.clone()).unwrap_or_default()
+    }
+
+    pub(super) fn answer(&self, id: &str, result: &Result<Receipt, PayError>) {
+        for (_, reply) in self.lock().by_id.remove(id).unwrap_or_default().replies {
+            let _ = reply.send(result.clone());
+        }
+    }
+
+    /// Ends the calls that a blocker holds up. A call that began after the attempt may follow a repair, and stays.
+    pub(super) fn release(&self, blocker: &Blocker, attempt: Instant) {
+        for (id, waiting) in self.lock().by_id.iter_mut().filter(|(_, waiting)| Some(waiting.nonce) >= blocker.nonce) {
+            for (_, reply) in waiting.replies.extract_if(.., |(since, _)| *since <= attempt) {
+                let _ = reply.send(Err(PayError::unknown(id, blocker)));
+            }
+        }
+    }
+
+    pub(super) fn clear(&self) {
+        self.lock().by_id.clear();
+    }
+
+    pub(super) fn blocker(&self) -> Option<Blocker> {
+        self.lock().blocker.clone()
+    }
+
+    pub(super) fn set_blocker(&self, blocker: Option<Blocker>) {
+        self.lock().blocker = blocker;
+    }
+}
