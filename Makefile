@@ -130,13 +130,13 @@ test-unit: binaries ## Run the Rust tests that need no cluster, only an API serv
 
 .PHONY: test-edge
 test-edge: binaries ## Test the gateway with a real Envoy, rate-limit service, Redis and identity provider
-	@scripts/step.sh test-edge tests/with.sh edge hydra nginx -- tests/cargo-test.sh --test edge -- --include-ignored --skip sdks::
+	@scripts/step.sh test-edge tests/with.sh edge hydra nginx -- tests/cargo-test.sh --test edge -- --include-ignored --skip sdks:: --skip cursors::
 
 .PHONY: test-sdks
 test-sdks: binaries ## Test the SDKs: installed from packages, in a browser, with an HSM, and as replicas under faults
 	@scripts/step.sh test-typescript tests/with.sh browser nodejs postgres -- tests/npm.sh test test:slow
 	@scripts/step.sh test-python tests/with.sh browser postgres -- sdk/python/test.sh all
-	@tests/with.sh edge postgres nodejs python -- tests/cargo-test.sh --test edge -- --ignored --nocapture --test-threads 1 sdks::
+	@tests/with.sh edge postgres nodejs python -- tests/cargo-test.sh --test edge -- --ignored --nocapture --test-threads 1 sdks:: cursors::
 
 .PHONY: test-compiled
 test-compiled: setup ## Run the node's tests with RocksDB and the allocator compiled, as in the release image

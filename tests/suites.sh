@@ -124,8 +124,9 @@ shard_newest() {
 }
 
 shard_edge() {
-    rust_step edge tests/with.sh "${product[@]}" edge hydra nginx -- $cargo_test --test edge -- --include-ignored --skip sdks::
     step build-typescript tests/with.sh nodejs -- tests/npm.sh build
+    rust_step edge tests/with.sh "${product[@]}" edge hydra nginx nodejs python -- \
+        $cargo_test --test edge -- --include-ignored --skip sdks::
     rust_step edge-sdks tests/with.sh bizra-node edge postgres nodejs python -- \
         $cargo_test --test edge -- --include-ignored --test-threads 1 sdks::
     rust_step monitoring tests/with.sh "${product[@]}" edge postgres prometheus jaeger -- $cargo_test --test monitoring -- --include-ignored
