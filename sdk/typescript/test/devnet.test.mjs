@@ -7,6 +7,7 @@ import { cursorTests } from './devnet/cursors.mjs';
 import { deliveryTests } from './devnet/delivery.mjs';
 import { journalTests } from './devnet/journal.mjs';
 import { readingTests } from './devnet/reading.mjs';
+import { recordTests } from './devnet/records.mjs';
 import { storeTests } from './devnet/stores.mjs';
 import { walletTests } from './devnet/wallet.mjs';
 import { openBank } from './support/accounts.mjs';
@@ -18,7 +19,12 @@ test('on a devnet', { concurrency: true, timeout: 300_000 }, async (t) => {
   t.after(devnet.stop);
   const network = await openBank(devnet);
   // The asset tests submit without retries, so they must not compete with the delivery tests' bursts.
-  const groups = [[readingTests, deliveryTests, journalTests], [storeTests, walletTests], [assetTests, cursorTests]];
+  const groups = [
+    [readingTests, deliveryTests, journalTests],
+    [storeTests, walletTests],
+    [assetTests, cursorTests],
+    [recordTests],
+  ];
   for (const suites of groups) {
     const tests = suites.flatMap((suite) => Object.entries(suite(network)));
     await Promise.all(tests.map(([name, run]) => t.test(name, run)));

@@ -18,8 +18,8 @@ type Row = (string | null)[];
  */
 export function openStore(location: string): Store {
   if (/^postgres(ql)?:\/\//.test(location)) return new SqlStore(new Postgres(location));
-  // A mistyped URL must not give each replica a file of its own.
-  if (location && !/:\/\/|^postgres(ql)?:/i.test(location)) return new SqlStore(new Sqlite(location));
+  // A mistyped URL or a libpq connection string must not give each replica a file of its own.
+  if (location && !/:\/\/|^\s*(postgres(ql)?:|\w+\s*=)/i.test(location)) return new SqlStore(new Sqlite(location));
   throw new FormatError('a store is the path of a SQLite file, or a URL that starts with postgres:// or postgresql://');
 }
 

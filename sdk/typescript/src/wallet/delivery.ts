@@ -14,6 +14,7 @@ const IDLE_POLL_MS = 1_000;
 /** A request keeps Node.js running. Stalled wallets without calls make theirs in step, so it can exit in between. */
 const UNATTENDED_PERIOD_MS = 4_000;
 const PARKED = 'Pruned: the node cannot tell which transaction has used its nonce; use a node with longer retention';
+const UNAUTHORIZED = 'it cannot be delivered; repeat the blocking request with the current keys, or cancel it';
 
 type Activity = 'progress' | 'stalled' | 'idle';
 
@@ -74,7 +75,8 @@ export class Delivery {
       // Only a replay finds the nonce that causes a gap.
       this.#report(round.hasGap || records.length === 0 ? replayed?.blocker : round.blocker);
       if (round.isBlocked) {
-        calls.fail(waiting.filter(({ nonce }) => calls.blockerOf(nonce)), new BizraError('it cannot be delivered'));
+        const cause = round.blocker?.reason === 'Unauthorized' ? UNAUTHORIZED : 'it cannot be delivered';
+        calls.fail(waiting.filter(({ nonce }) => calls.blockerOf(nonce)), new BizraError(cause));
       }
       if (round.hasProgress || replayed?.hasProgress) return 'progress';
       return records.length > 0 || this.#needsReplay ? 'stalled' : 'idle';

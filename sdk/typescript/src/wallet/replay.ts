@@ -25,6 +25,11 @@ export async function replay(context: Context, account: Account): Promise<Replay
   const results = await node.submit(records.flatMap(versionsToSend));
   const resultsOf = (record: SignedRecord) => versionsToSend(record).map((version) => results.get(version));
   const lacking = records.filter((record) => !resultsOf(record).map(responseOf).some(isPast));
+  const doubtful = records.filter((record) => {
+    const responses = resultsOf(record).map(responseOf);
+    return record.outcome?.reason === undefined && responses.some(isPast) && !responses.includes('Applied');
+  });
+  await logDivergence(context, doubtful);
 
   const steps = await mapConcurrently(lacking, async (record) => {
     const [{ outcome }, version] = [record, versionsToSend(record).at(-1)];
@@ -45,13 +50,31 @@ export async function replay(context: Context, account: Account): Promise<Replay
   };
 }
 
+/** Reports the applied payments whose nonces the restored chain has used without applying any of their versions. */
+async function logDivergence({ node, logger }: Context, records: readonly SignedRecord[]): Promise<void> {
+  const results = await node.submit(records.flatMap(paymentsOf));
+  for (const record of records) {
+    const own = paymentsOf(record).map((version) => results.get(version));
+    const [responses, failed] = [own.map(responseOf), own.find((result) => result?.status === 'Failed')];
+    if (responses.includes('Applied')) continue;
+    let cause = `another transaction used nonce ${record.nonce}`;
+    if (failed?.status === 'Failed') cause = `it failed with ${String(failed.failure)}`;
+    else if (responses.some((response) => response !== 'NonceUsed')) continue;
+    logger.error(`payment "${record.id}" was applied, but on the restored chain ${cause}; reconcile it manually`);
+  }
+}
+
+function paymentsOf({ versions }: SignedRecord): Version[] {
+  return versions.filter(({ cancels }) => cancels === undefined);
+}
+
 /** The applied version goes before a renewed one, so that the payment keeps its transaction ID if it can. */
 function versionsToSend(record: SignedRecord): Version[] {
   const { versions, outcome } = record;
   if (!outcome) return [];
   if (outcome.reason !== undefined) return versions.filter(({ cancels }) => cancels !== undefined).slice(-1);
-  const newest = versions.filter(({ cancels }) => cancels === undefined).slice(-1);
-  return [...new Set([versionAt(record, outcome.version ?? 0), ...newest])];
+  const [applied, newest] = [versionAt(record, outcome.version ?? 0), paymentsOf(record).at(-1)];
+  return newest && newest.transaction !== applied.transaction ? [applied, newest] : [applied];
 }
 
 function missingNonce({ nextNonce: nonce }: Account, page: readonly SignedRecord[]): Blocker | undefined {

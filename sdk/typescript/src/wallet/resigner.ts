@@ -2,13 +2,17 @@
 
 import { cached } from '../cache.js';
 import { EXPIRY_BLOCKS, type Chain } from '../responses.js';
-import { decodeVersion, type SignedRecord, type Version } from '../store/store.js';
+import { decodeVersion, versionAt, type SignedRecord, type Version } from '../store/store.js';
+import { hasValidSignature, type Transaction } from '../transaction.js';
 import { nextNonce } from './admission.js';
 import type { Call } from './calls.js';
 import type { Context } from './context.js';
 import type { Response } from './decide.js';
 import { among, type Draft } from './keyring.js';
-import { cancellationBy, costOf, orderOf } from './order.js';
+import { cancellationBy, costOf, isSameOrder, orderOf } from './order.js';
+
+/** Another version can overcome these responses. */
+const OUTDATED: readonly Response[] = ['Expired', 'ExpiryTooFar', 'FeeTooLow', 'Unauthorized', 'NonceUsed'];
 
 export class Resigner {
   #chain: Promise<Chain> | undefined;
@@ -16,27 +20,47 @@ export class Resigner {
   readonly #keysOf = cached((address: string) => this.context.node.keys(address));
   readonly #accountOf = cached((address: string) => this.context.node.account(address));
 
-  /** The waiting calls contribute their co-signers, and their fees, which a journal does not mark as fixed. */
+  /** The waiting calls contribute their requests, co-signers and fees, which a journal does not mark as fixed. */
   constructor(private readonly context: Context, private readonly calls: readonly Call[] = []) {}
 
-  /** Returns the draft for signing a rejected version again, if the wallet has the keys. */
+  /** Returns the draft for signing a rejected version again, if the wallet has the keys and may use them. */
   async redraft(record: SignedRecord, version: Version, response: Response): Promise<Draft | undefined> {
-    const { keyring } = this.context;
-    const transaction = decodeVersion(version);
-    if ('body' in transaction) return undefined;
+    if (!OUTDATED.includes(response)) return undefined;
+    const old = decodeVersion(version);
+    // Any stored transaction can be labeled as a cancellation, so its content is never copied.
+    const draft = version.cancels === undefined ? this.#payment(record, old, response) : this.#cancellation();
+    if (!draft || response !== 'Unauthorized') return draft;
+    if (among(draft.signers, old.signers).length === draft.signers.length) return undefined;
+    const { keys, threshold } = await this.#keysOf(record.sender);
+    return among(draft.signers, keys).length < threshold ? undefined : draft;
+  }
+
+  /** Others can write to a shared store. There, a key signs only what it has signed or a call has stated. */
+  #payment(record: SignedRecord, old: Transaction, response: Response): Draft | undefined {
+    const { keyring, store } = this.context;
+    if ('body' in old) return undefined;
     this.#drafts ??= new Map(this.calls.flatMap(({ id, draft }) => (draft ? [[id, draft]] : [])));
     const request = record.account === keyring.account.hex ? this.#drafts.get(record.id) : undefined;
-    const order = orderOf(transaction);
-    const isFixed = version.cancels === undefined && (record.fixedFee || request?.fee !== undefined);
-    let signers = keyring.ownSigners(order) ?? request?.signers;
-    if (response !== 'Unauthorized') {
-      signers = keyring.sameSigners(transaction, request?.signers ?? []) ?? signers;
-    } else if (signers) {
-      if (among(signers, transaction.signers).length === signers.length) return undefined;
-      const { keys, threshold } = await this.#keysOf(record.sender);
-      if (among(signers, keys).length < threshold) return undefined;
+    const [order, first] = [orderOf(old), versionAt(record, 0)];
+    const fee = record.fixedFee || request?.fee !== undefined ? old.fee : undefined;
+    const same = response === 'Unauthorized' ? undefined : keyring.sameSigners(old, request?.signers ?? []);
+    if (!store.isShared) {
+      const signers = same ?? keyring.ownSigners(order) ?? request?.signers;
+      return signers && { order, signers, fee };
     }
-    return signers && { order, signers, fee: isFixed ? transaction.fee : undefined };
+    if (same && isSameOrder(order, first) && this.#isSignedFor(record, old)) return { order, signers: same, fee };
+    return request && isSameOrder(request.order, first) ? request : undefined;
+  }
+
+  #isSignedFor({ sender, nonce }: SignedRecord, old: Transaction): boolean {
+    const { chainId, genesisHash } = this.context.node.chain;
+    const isForChain = old.chainId === chainId && (old.genesisHash ?? genesisHash) === genesisHash;
+    return isForChain && old.sender.hex === sender && old.nonce === nonce && hasValidSignature(old);
+  }
+
+  #cancellation(): Draft {
+    const { address, signers } = this.context.keyring.sender;
+    return { order: cancellationBy(address), signers, fee: undefined };
   }
 
   /** Returns nothing unless the chain confirms the rejection, so that a faulty node cannot make a record grow. */
@@ -52,9 +76,8 @@ export class Resigner {
 
   /** Needs no node, so that a payment can be canceled during an outage. */
   cancel(record: SignedRecord, reason: string): Promise<SignedRecord> {
-    const { address, signers } = this.context.keyring.sender;
     this.context.logger.info(`canceling payment "${record.id}" with the reason ${reason}`);
-    return this.#add(record, { order: cancellationBy(address), signers, fee: undefined }, reason);
+    return this.#add(record, this.#cancellation(), reason);
   }
 
   /** Moves a payment to the next nonce. It is stored alone: a skipped update among several would leave a gap. */

@@ -74,8 +74,7 @@ export class Round {
     const [newest, rejection] = [versionAt(record, -1), blockerOf(record, this.#newest(record))];
     const response = responseOf(this.#newest(record));
     const results = record.versions.map((version) => this.#results.get(version));
-    const isRejected = rejection && response !== 'Pending';
-    const draft = isRejected ? await this.#resigner.redraft(record, newest, response) : undefined;
+    const draft = await this.#resigner.redraft(record, newest, response);
     const step = decide(results.map(responseOf), { isFirst, ...situationOf(newest, draft) });
     switch (step) {
       case 'Resend':
@@ -102,13 +101,20 @@ export class Round {
         this.isBlocked = true;
         return undefined;
       default:
-        return withOutcome(record, outcomeOf(record, step, results[step] as Receipt));
+        return finalized(record, step, results[step] as Receipt);
     }
   }
 }
 
 export function situationOf({ cancels }: Version, draft: Draft | undefined): Omit<Situation, 'isFirst'> {
   return { isCancellation: cancels !== undefined, hasFixedFee: draft?.fee !== undefined, canSign: draft !== undefined };
+}
+
+function finalized(record: SignedRecord, version: number, receipt: Receipt): SignedRecord {
+  const outcome = outcomeOf(record, version, receipt);
+  if (outcome.reason !== undefined || versionAt(record, -1).cancels === undefined) return withOutcome(record, outcome);
+  // A journal does not record this outcome, so a restored chain receives the newest version.
+  return withOutcome({ ...record, versions: [...record.versions, versionAt(record, version)] }, outcome);
 }
 
 function outcomeOf(record: SignedRecord, version: number, { height, index, failure, failedAction }: Receipt): Outcome {

@@ -99,6 +99,8 @@ class Calls:
                 others = self._waiting.get(call.id)
                 if others:
                     call.co_signers = call.co_signers or others[-1].co_signers
+                    if call.request is None:
+                        call.request, call.fee = others[-1].request, others[-1].fee
                 self._waiting[call.id] = [*(c for c in others if not c.future.done()), call] if others else [call]
         if pairs:
             self.wake_delivery.set()
@@ -108,9 +110,10 @@ class Calls:
         with self._changed:
             return [id for id, calls in self._waiting.items() if low <= (calls[-1].nonce or 0) <= high]
 
-    def co_signers(self, id: str) -> Signers:
+    def newest(self, id: str) -> Call | None:
+        """Returns the ID's last waiting call, which inherits the request and the co-signers of earlier ones."""
         with self._changed:
-            return self._waiting[id][-1].co_signers if id in self._waiting else ()
+            return self._waiting[id][-1] if id in self._waiting else None
 
     def take(self, ids: Iterable[str], before: float) -> list[Call]:
         """Removes waiting calls, which the caller must end."""

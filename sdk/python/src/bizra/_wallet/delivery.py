@@ -97,7 +97,9 @@ class Delivery:
         if not report.changes:
             self._warn((blocker.nonce, blocker.reason), blocker)
         if report.is_blocked:
-            remedy = "open the wallet with the current keys" if blocker.reason == "Unauthorized" else "remove the cause"
+            remedy = "remove the cause"
+            if blocker.reason == "Unauthorized":
+                remedy = "repeat the blocking request with the current keys, or cancel it"
             for call in calls.take(calls.waiting_ids(low=blocker.nonce), started):
                 call.end_unknown(blocker.reason, f"delivery continues when you {remedy}", blocker)
 

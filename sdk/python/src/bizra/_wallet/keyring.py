@@ -104,6 +104,9 @@ class Keyring:
         # With more keys than before, a transaction can exceed the size limit.
         return Transaction.decode(signed).encoded
 
+    def cancellation_request(self) -> Atomic:
+        return Atomic([Pay(self.sender, COIN, self.sender, 0)])
+
     def cancellation(self, chain: Chain, nonce: int, reason: str) -> Version:
-        request = Atomic([Pay(self.sender, COIN, self.sender, 0)])
+        request = self.cancellation_request()
         return Version(self.sign(request, self.sender_signers, chain, nonce, chain.minimum_fee), reason)

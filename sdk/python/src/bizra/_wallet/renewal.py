@@ -2,8 +2,10 @@
 
 import time
 from functools import cache
+from typing import NamedTuple
 
-from ..transaction import Transaction
+from ..errors import DecodeError, StoreError
+from ..transaction import Atomic, Transaction
 from .context import Context, log
 from .decision import OUTDATED, Response, Situation
 from .keyring import Signers
@@ -11,6 +13,14 @@ from .node import authorizes
 from .record import Record, Version, cost_of, request_of
 
 _EXPIRY_MAX_BLOCKS = 100_000
+
+
+class _Permit(NamedTuple):
+    """What the wallet may sign. `fee` is None for the chain's minimum."""
+
+    request: Atomic
+    signers: Signers
+    fee: int | None
 
 
 class Renewal:
@@ -23,16 +33,16 @@ class Renewal:
         self._next_nonce: int | None = None
 
     def situation(self, record: Record, version: Version, response: Response, is_first: bool) -> Situation:
-        can_sign = response in OUTDATED and bool(self._signers(record, version, response))
+        can_sign = response in OUTDATED and self._permit(record, version, response) is not None
         return Situation(is_first, version.cancels is not None, record.fixed_fee is not False, can_sign)
 
     def renew(self, record: Record, version: Version, response: Response) -> Record | None:
         """Adds a version with the same nonce, if the chain confirms the rejection."""
-        signers = self._signers(record, version, response)
-        if not signers or not self._confirms(version.decode(), response):
+        permit = self._permit(record, version, response)
+        if not permit or not self._confirms(version.decode(), response):
             return None
         log.info("signing payment %r again with nonce %s after %s", record.id, record.nonce, response.name)
-        return self._sign(record, version, signers)
+        return self._sign(record, permit, version.cancels)
 
     def cancel(self, record: Record, reason: str) -> Record:
         log.info("canceling payment %r with nonce %s after %s", record.id, record.nonce, reason)
@@ -43,21 +53,19 @@ class Renewal:
         context, version = self._context, record.versions[-1]
         if not context.trust_node or version.cancels is not None:
             return None
-        if not (signers := self._signers(record, version, Response.NonceUsed)):
+        if not (permit := self._permit(record, version, Response.NonceUsed)):
             return None
         if (nonce := self._next_nonce) is None:
             nonce = context.store.position(context.sender, context.node.account(context.sender).next_nonce).next_nonce
         log.warning("another transaction used nonce %s; payment %r moves to nonce %d", record.nonce, record.id, nonce)
-        moved = self._sign(record._replace(nonce=nonce, versions=()), version, signers)
+        moved = self._sign(record._replace(nonce=nonce, versions=()), permit, None)
         self._next_nonce = nonce + 1
         return moved
 
-    def _sign(self, record: Record, version: Version, signers: Signers) -> Record:
-        keyring, old, is_payment = self._context.keyring, version.decode(), version.cancels is None
-        fee = old.fee if is_payment and record.fixed_fee is not False else self._chain().minimum_fee
-        request = request_of(old)
-        new = Version(keyring.sign(request, signers, self._chain(), record.signed_nonce, fee), version.cancels)
-        return record.with_version(new, cost_of(request, keyring.sender, fee) if is_payment else 0)
+    def _sign(self, record: Record, permit: _Permit, cancels: str | None) -> Record:
+        keyring, fee = self._context.keyring, self._chain().minimum_fee if permit.fee is None else permit.fee
+        new = Version(keyring.sign(permit.request, permit.signers, self._chain(), record.signed_nonce, fee), cancels)
+        return record.with_version(new, cost_of(permit.request, keyring.sender, fee) if cancels is None else 0)
 
     def _confirms(self, transaction: Transaction, response: Response) -> bool:
         if response is Response.Unauthorized:
@@ -66,17 +74,42 @@ class Renewal:
             return transaction.fee < self._chain().minimum_fee
         return not 0 < transaction.expiry_height - self._chain().finalized_height <= _EXPIRY_MAX_BLOCKS
 
-    def _signers(self, record: Record, version: Version, response: Response) -> Signers:
-        """Returns the keys for another version, or none."""
-        context, keyring, old = self._context, self._context.keyring, version.decode()
-        held = keyring.signers_with(context.calls.co_signers(record.id) if record.account == context.account else ())
+    def _permit(self, record: Record, version: Version, response: Response) -> _Permit | None:
+        keyring, old = self._context.keyring, version.decode()
+        if version.cancels is None:
+            permit = self._payment_permit(record, old, response)
+        else:
+            # Any stored transaction can be labeled as a cancellation, so its content is never copied.
+            permit = _Permit(keyring.cancellation_request(), keyring.sender_signers, None)
+        if permit and response is Response.Unauthorized:
+            keys = tuple(signer.address for signer in permit.signers)
+            if keys == old.signers or not authorizes(self._sender_keys(), keys):
+                return None
+        return permit
+
+    def _payment_permit(self, record: Record, old: Transaction, response: Response) -> _Permit | None:
+        """Others can write to a shared store. There, a key signs only what it has signed or a call has stated."""
+        context, keyring, is_shared = self._context, self._context.keyring, self._context.storage.is_shared
+        try:
+            request, first = request_of(old), record.request()
+        except (StoreError, DecodeError):
+            return None  # A validator operation, or a damaged first version.
+        call = context.calls.newest(record.id) if record.account == context.account else None
+        held = keyring.signers_with(call.co_signers if call else ())
         same = tuple(signer for signer in held if signer.address in old.signers)
-        if response is not Response.Unauthorized and len(same) == len(old.signers):
-            return same
-        if any(action.party not in (keyring.account, keyring.sender) for action in request_of(old).actions):
-            return ()
-        signers = held if version.cancels is None else keyring.sender_signers
-        keys = tuple(signer.address for signer in signers)
-        if response is Response.Unauthorized and (keys == old.signers or not authorizes(self._sender_keys(), keys)):
-            return ()
-        return signers
+        fee = None if record.fixed_fee is False else old.fee
+        can_repeat = response is not Response.Unauthorized and len(same) == len(old.signers)
+        if can_repeat and (not is_shared or (request == first and self._is_signed_for(record, old))):
+            return _Permit(request, same, fee)
+        if is_shared:
+            return _Permit(call.request, held, call.fee) if call and call.request and call.request == first else None
+        acts_alone = all(action.party in (keyring.account, keyring.sender) for action in request.actions)
+        return _Permit(request, held, fee) if acts_alone else None
+
+    def _is_signed_for(self, record: Record, old: Transaction) -> bool:
+        chain = self._chain()
+        return (
+            (old.chain_id, old.sender.hex(), old.nonce) == (chain.chain_id, record.sender, record.nonce)
+            and old.genesis_hash in (None, chain.genesis_hash)
+            and old.has_valid_signature()
+        )

@@ -2,11 +2,12 @@
 
 from collections.abc import Sequence
 
+from .._batch import Result
 from ..errors import RequestError
 from ..responses import Receipt
 from ..status import Blocker
 from .context import Context, log
-from .decision import PAST, Step, decide
+from .decision import PAST, Response, Step, decide
 from .node import response_of
 from .record import Record, Version
 from .renewal import Renewal
@@ -52,11 +53,26 @@ def _resend(context: Context, lost: Sequence[tuple[Record, Version]]) -> Report:
         step = decide([response], renewal.situation(record, version, response, is_first))
         if step is Step.Renew and (renewed := renewal.renew(record, version, response)):
             report.changes.append(renewed)
-        elif isinstance(result, Receipt) and result.failure is not None and version.cancels is None:
-            log.error("payment %r was applied, but failed on the restored chain with %s", record.id, result.failure)
+        elif response in PAST and version.cancels is None:
+            _log_divergence(context, record, result)
         elif is_first and isinstance(result, RequestError) and response not in PAST:
             # Canceling would contradict the stored outcome.
             report.note(record, result, is_blocked=step in (Step.Cancel, Step.Blocked))
         is_first = is_first and response in PAST
     report.needs_replay = not is_first or len(results) < len(lost) or len(lost) == GROUP_MAX
     return report
+
+
+def _log_divergence(context: Context, record: Record, newest: Result) -> None:
+    """Reports an applied payment whose nonce the restored chain has used without applying it."""
+    results, payments = [newest], {version.encoded for version in record.versions if version.cancels is None}
+    if response_of(newest) is not Response.Applied and len(payments) > 1:
+        results = context.node.submit_all(list(payments))
+    responses = set(map(response_of, results))
+    if responses == {Response.NonceUsed}:
+        cause = f"another transaction used nonce {record.nonce}"
+    elif Response.Failed in responses and Response.Applied not in responses:
+        cause = next(f"it failed with {result.failure}" for result in results if isinstance(result, Receipt))
+    else:
+        return
+    log.error("payment %r was applied, but on the restored chain %s; reconcile it manually", record.id, cause)

@@ -97,4 +97,7 @@ def _finalize(record: Record, version: int, receipt: Result) -> Record:
         return record.with_outcome(Outcome(reason, f"the payment was canceled at height {receipt.height}"))
     detail = "" if receipt.failure is None else f"the payment failed at height {receipt.height}"
     outcome = Outcome(receipt.failure, detail, version, receipt.height, receipt.index, receipt.failed_action)
+    if receipt.failure is None and record.versions[-1].cancels is not None:
+        # A journal does not record this outcome, so a restored chain receives the newest version.
+        record = record.with_version(record.versions[version], record.cost)
     return record.with_outcome(outcome)

@@ -1,6 +1,7 @@
 """Opens the store that a wallet's options select, ties it to the chain, and imports a journal into it."""
 
 import os
+import re
 import threading
 from collections.abc import Sequence
 from contextlib import ExitStack, closing, suppress
@@ -19,6 +20,8 @@ from .store import GROUP_MAX, Conflict, MemoryStore, Store
 JournalOption = Journal | str | os.PathLike[str]
 
 _POSTGRES_SCHEMES = ("postgres://", "postgresql://")
+# A mistyped URL or a libpq connection string must not give each replica a file of its own.
+_NOT_A_PATH = re.compile(r"://|^\s*(postgres(ql)?:|\w+\s*=)", re.IGNORECASE)
 _IMPORT_ATTEMPTS = 3
 _REMEDY = "check on the chain which payment was applied, and remove the other from the journal"
 
@@ -27,7 +30,7 @@ def resolve_location(store: str | os.PathLike[str]) -> str:
     """Returns a URL or an absolute path, so that changing the directory cannot select another store."""
     if (location := os.fspath(store)).startswith(_POSTGRES_SCHEMES):
         return location
-    if not location or "://" in location:
+    if not location or _NOT_A_PATH.search(location):
         raise ValueError("store must be the path of a SQLite file, or a postgres:// or postgresql:// URL")
     return os.path.abspath(location)
 
@@ -50,6 +53,7 @@ class Storage:
 
     def __init__(self, location: str | None, journal: JournalOption | None, keyring: Keyring, trust_node: bool) -> None:
         self.store: Store
+        self.is_shared = location is not None
         # The journal's payments, until `prepare` has checked them.
         self.history: History | None = None
         # The journal's unfinished payments that no call has asked for, as an ordered set.
