@@ -36,7 +36,7 @@ pub struct SubmissionArgs {
     pub signing: SigningArgs,
     /// Your name for the transaction, such as an order number. Repeating the command with the same ID and store shows
     /// the first outcome, and never executes it twice.
-    #[arg(long, conflicts_with_all = ["nonce", "prepare"])]
+    #[arg(long, conflicts_with_all = ["nonce", "prepare"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub id: Option<String>,
     /// The store of IDs.
     #[command(flatten)]
@@ -146,6 +146,8 @@ impl SubmissionArgs {
             result => return result.map_err(CliError::failed),
         };
         match wallet.status(&id).await {
+            // Only the error has the cause, such as another sponsor.
+            Ok(Some(status)) if has_store && status.state == PaymentState::Open(None) => Err(CliError::failed(error)),
             Ok(Some(status)) => self.explain(status, has_store.then_some(&id)),
             Ok(None) if !has_store => {
                 Err(CliError::failed("nothing was sent, because the node did not respond in time"))
@@ -182,7 +184,9 @@ impl SubmissionArgs {
                 format!("{reason}: {detail}. {}", key_advice(&reason))
             }
             PaymentState::Open(None) => "the outcome of the submission is unknown. ".to_owned(),
-            PaymentState::Unknown => "Pruned: the node no longer has the block that used the nonce. ".to_owned(),
+            PaymentState::Unknown => {
+                "the nonce is used, but the node has pruned that block, or the nodes disagree. ".to_owned()
+            }
         };
         let advice = match stored_id {
             Some(id) => format!("It may still be executed. Repeat the command with --id {id:?}, or run `tx cancel`"),

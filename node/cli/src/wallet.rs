@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
-use bizra_client::{PaymentState, PaymentStatus, Store};
+use bizra_client::{Address, PaymentState, PaymentStatus, Store};
 use clap::Args;
 use serde::Serialize;
 
@@ -80,6 +80,9 @@ pub struct CancelArgs {
     /// The payment's sponsor: its key file, or its address if its keys are in --key.
     #[arg(long, value_name = "FILE|ADDRESS")]
     pub sponsor: Option<String>,
+    /// Also cancel an ID that the store does not have yet, so that a late request cannot pay it.
+    #[arg(long)]
+    pub unused: bool,
     /// Wait up to this many seconds for the outcome.
     #[arg(long, value_name = "SECONDS", default_value = super::WAIT_SECONDS)]
     pub wait: u64,
@@ -105,9 +108,19 @@ impl StatusArgs {
             None => self.signing.open(None)?.account,
         };
         let store = self.store.open_existing(&self.signing).await?;
+        self.print(&self.find(&store, account).await?)
+    }
+
+    async fn find(&self, store: &Store, account: Address) -> Result<PaymentStatus, CliError> {
         let status = store.status(account, &self.id).await.map_err(CliError::failed)?;
-        let missing = || CliError::Failed(format!("the store has no ID {:?} for {}", self.id, account.to_bech32m()));
-        self.print(&status.ok_or_else(missing)?)
+        let missing = || {
+            CliError::Failed(format!(
+                "the store has no ID {:?} for {}; check the ID and --from",
+                self.id,
+                account.to_bech32m()
+            ))
+        };
+        status.ok_or_else(missing)
     }
 
     fn print(&self, status: &PaymentStatus) -> Result<(), CliError> {
@@ -118,9 +131,15 @@ impl StatusArgs {
             PaymentState::NotApplied { reason, detail, receipt } => {
                 ("NotApplied", Some(&**reason), receipt.as_ref(), format!("{reason}: {detail}"))
             }
-            PaymentState::Open(_) => {
-                ("Open", None, None, "it may be applied; repeat its command, or run `tx cancel`".to_owned())
-            }
+            PaymentState::Open(_) => (
+                "Open",
+                None,
+                None,
+                format!(
+                    "it may be applied with nonce {}; repeat its command, or run `tx cancel`",
+                    status.nonce.unwrap_or(0)
+                ),
+            ),
             PaymentState::Unknown => {
                 ("Unknown", None, None, "its nonce is used; repeat its command with an archive node".to_owned())
             }
@@ -136,6 +155,10 @@ impl CancelArgs {
     pub(super) async fn run(self) -> Result<(), CliError> {
         let StatusArgs { id, signing, store, .. } = &self.payment;
         let (keys, store) = (signing.open(self.sponsor.as_deref())?, store.open_existing(signing).await?);
+        // A mistyped ID, or the wrong account, would otherwise be reported as not applied.
+        if !self.unused {
+            self.payment.find(&store, keys.account).await?;
+        }
         // The wallet must not deliver the payment before it has stored the cancellation.
         let builder = keys.wallet(self.node.connect().await?)?.store(store).start_with_first_call();
         let wallet = builder.open().await.map_err(CliError::failed)?;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use axum::extract::{MatchedPath, Request, State};
+use axum::extract::{MatchedPath, Query, Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use utoipa::openapi::path::{ParameterBuilder, ParameterIn};
@@ -15,6 +15,7 @@ use super::queries::MinHeight;
 
 /// The lowest height at which a request may be answered.
 const MIN_HEIGHT: &str = "minHeight";
+const WAIT: &str = "waitMilliseconds";
 
 fn name(parameter: &str) -> &str {
     parameter.split('=').next().unwrap_or_default()
@@ -84,6 +85,14 @@ pub(super) async fn reject_foreign(
 ) -> Result<Response, Problem> {
     let own = request.extensions().get::<MatchedPath>().and_then(|route| routes.get(route.as_str()));
     if let (Some(own), Some(query)) = (own, request.uri().query()) {
+        // A gateway would not recognize it, would apply its short timeout, and would eject the node for being slow.
+        if query.contains('%')
+            && let Ok(Query(decoded)) = Query::<BTreeMap<String, String>>::try_from_uri(request.uri())
+            && decoded.contains_key(WAIT)
+            && !query.split('&').any(|parameter| name(parameter) == WAIT)
+        {
+            return Err(Problem::bad_request(format!("write the name {WAIT} without percent-encoding")));
+        }
         let is_foreign = |name: &&str| !own.contains(*name) && routes.values().any(|names| names.contains(*name));
         if let Some(foreign) = query.split('&').map(name).find(is_foreign) {
             let accepted = own.iter().map(String::as_str).collect::<Vec<_>>().join(", ");

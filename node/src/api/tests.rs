@@ -475,6 +475,8 @@ async fn a_query_honors_a_parameter_or_rejects_it() {
     for path in ["/v1/chain?height=1", "/v1/validator-sets/latest?_=1&height=0", "/v1/blocks/1?waitMilliseconds=9"] {
         assert_eq!(problem(400, &get(&node, path).await), "BadRequest", "{path}");
     }
+    let disguised = format!("/v1/transactions/{}?wait%4Dilliseconds=9", "07".repeat(32));
+    assert_eq!(problem(400, &get(&node, &disguised).await), "BadRequest");
     assert_eq!(get(&node, "/v1/chain?_=1&minHeight=0").await.0, 200);
     assert_eq!(problem(412, &get(&node, "/v1/chain?minHeight=0&minHeight=9").await), "Behind");
 

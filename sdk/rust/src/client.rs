@@ -176,11 +176,6 @@ impl Client {
     }
 }
 
-/// Awaits a call until its deadline.
-pub(crate) async fn call<T>(request: impl Future<Output = Result<Response<T>, Status>>) -> Result<T, ClientError> {
-    Ok(within_deadline(request).await?.into_inner())
-}
-
 /// Awaits a response or a stream's next message until the deadline of a call.
 pub(crate) async fn within_deadline<T>(request: impl Future<Output = Result<T, Status>>) -> Result<T, ClientError> {
     let late = |_| ClientError::Unreachable(format!("the node did not respond within {} s", CALL_TIMEOUT.as_secs()));

@@ -93,17 +93,19 @@ impl Client {
             responses += usize::from(matches!(event, Event::Admission(_)));
             let (Event::Admission(v1::Admission { transaction_id, .. })
             | Event::Receipt(v1::Receipt { transaction_id, .. })) = &event;
-            events.insert(transaction_id.clone(), event);
+            // A receipt can overtake its admission if another validator ordered a copy.
+            if !matches!(events.get(transaction_id), Some(Event::Receipt(_))) {
+                events.insert(transaction_id.clone(), event);
+            }
         }
         // A node names no ID for bytes that it cannot decode.
-        let outcome =
-            |(id, bytes): (TransactionId, &Bytes)| match events.get(&id.0[..]).or(events.get(&[][..]))?.clone() {
-                Event::Receipt(receipt) => (receipt.transaction_id == id.0)
-                    .then(|| Outcome::Finalized(Receipt::of(id, receipt, bytes.clone()))),
-                Event::Admission(admission) => {
-                    (!admission.rejection.is_empty()).then_some(Outcome::Rejected(admission))
-                }
-            };
+        let nameless = events.get(&[][..]).filter(|_| responses >= ids.len());
+        let outcome = |(id, bytes): (TransactionId, &Bytes)| match events.get(&id.0[..]).or(nameless)?.clone() {
+            Event::Receipt(receipt) => {
+                (receipt.transaction_id == id.0).then(|| Outcome::Finalized(Receipt::of(id, receipt, bytes.clone())))
+            }
+            Event::Admission(admission) => (!admission.rejection.is_empty()).then_some(Outcome::Rejected(admission)),
+        };
         Ok(ids.into_iter().zip(transactions).map(outcome).collect())
     }
 

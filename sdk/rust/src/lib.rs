@@ -42,4 +42,7 @@ pub use error::{ClientError, root_cause};
 pub use events::{Events, Update, WatchError, WatchOptions, Watcher, event_metadata};
 pub use receipt::{InclusionProof, OfflineReceipt, ProofError, ReceiptError, Validators, VerifiedReceipt};
 pub use signer::{Signer, SignerError, parse_secret_key};
-pub use wallet::{Blocker, FileJournal, Journal, JournalEntry, PayError, Payment, PaymentState, PaymentStatus, Request, Store, StoreError, Wallet, WalletBuilder, WalletOptions, keyless_recipient, sponsored};
+pub use wallet::{
+    Blocker, FileJournal, Journal, JournalEntry, PayError, Payment, PaymentState, PaymentStatus, Request, Store,
+    StoreError, Wallet, WalletBuilder, WalletOptions, keyless_recipient, sponsored,
+};

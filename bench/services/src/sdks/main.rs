@@ -28,8 +28,8 @@ struct Arguments {
     /// Number of measurements of each case.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
     runs: u8,
-    /// Concurrent payments in each run. A released SDK makes a tenth as many.
-    #[arg(long, default_value_t = 6_000, value_parser = clap::value_parser!(u64).range(10..))]
+    /// Concurrent payments in each run.
+    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(10..))]
     payments: u64,
     /// Completed IDs in the large store.
     #[arg(long, default_value_t = 1_000_000)]

@@ -8,7 +8,7 @@ use bizra_proto::v1::get_headers_request::Wanted;
 use bizra_transaction::TransactionId;
 
 use super::{InclusionProof, OfflineReceipt, VERSION};
-use crate::client::{Client, RETRY_PAUSE, call, retry};
+use crate::client::{Client, RETRY_PAUSE, retry};
 use crate::error::ClientError;
 
 /// A proof needs up to 17 more blocks, and an idle chain produces one per second.
@@ -30,9 +30,9 @@ impl Client {
     }
 
     async fn try_proof(&self, id: TransactionId) -> Result<(InclusionProof, Vec<u8>), ClientError> {
-        let proof = call(self.ledger().get_proof(v1::GetProofRequest { transaction_id: id.0.to_vec() })).await?;
+        let proof = self.call(self.ledger().get_proof(v1::GetProofRequest { transaction_id: id.0.to_vec() })).await?;
         let wanted = Some(Wanted::Checkpoint(proof.checkpoint));
-        let headers = call(self.ledger().get_headers(v1::GetHeadersRequest { wanted })).await?.headers;
+        let headers = self.call(self.ledger().get_headers(v1::GetHeadersRequest { wanted })).await?.headers;
         Ok((proof.try_into().map_err(|_| invalid("a malformed proof"))?, headers))
     }
 
@@ -46,7 +46,7 @@ impl Client {
         let certificate =
             Headers::decode(headers.clone().into()).map_err(|_| invalid("malformed headers"))?.finalization;
         let request = v1::GetValidatorSetRequest { epoch: Some(certificate.vote.epoch.0) };
-        let members = retry(|| async { call(self.ledger().get_validator_set(request)).await }).await?.members;
+        let members = retry(|| async { self.call(self.ledger().get_validator_set(request)).await }).await?.members;
         let signers = certificate.signatures.iter().map(|(index, _)| members.get(usize::from(index.0)));
         let signers = signers.map(|member| Some(hex::encode(&member?.consensus_key))).collect::<Option<_>>();
         Ok(OfflineReceipt {
@@ -62,7 +62,7 @@ impl Client {
     /// Returns the hex-encoded links of up to 32 consecutive epochs, or none if the epoch `from` has not ended.
     pub async fn epoch_links(&self, from: u64) -> Result<Vec<String>, ClientError> {
         let request = v1::GetEpochLinksRequest { from, limit: 0, changes_only: false };
-        let links = retry(|| async { call(self.ledger().get_epoch_links(request)).await }).await?.links;
+        let links = retry(|| async { self.call(self.ledger().get_epoch_links(request)).await }).await?.links;
         Ok(links.into_iter().map(hex::encode).collect())
     }
 
@@ -72,7 +72,7 @@ impl Client {
         let mut links = Vec::new();
         loop {
             let request = v1::GetEpochLinksRequest { from, limit: 0, changes_only: true };
-            let page = retry(|| async { call(self.ledger().get_epoch_links(request)).await }).await?;
+            let page = retry(|| async { self.call(self.ledger().get_epoch_links(request)).await }).await?;
             let next = page.next.unwrap_or(from.saturating_add(page.links.len() as u64));
             if next <= from {
                 return Ok(links);

@@ -1,5 +1,6 @@
 //! The settings of a wallet, and how it opens.
 
+use bizra_ledger::RECEIPT_BLOCKS;
 use bizra_transaction::Address;
 
 use super::chain::Chain;
@@ -71,9 +72,9 @@ impl WalletBuilder {
         Self { sponsor: Some((account, signers.into())), ..self }
     }
 
-    /// Sets the most blocks for which a signed transaction is valid. The default is 10,000.
+    /// Sets the most blocks for which a signed transaction is valid. The default is 10,000, and the limit 100,000.
     pub fn expiry_blocks(self, blocks: u64) -> Self {
-        Self { expiry_blocks: blocks.max(1), ..self }
+        Self { expiry_blocks: blocks.clamp(1, RECEIPT_BLOCKS), ..self }
     }
 
     /// Lets the node reach this height before the wallet reads its nonce.
@@ -105,7 +106,14 @@ impl WalletBuilder {
         let account = account.unwrap_or(self.signer.address());
         signers.push(self.signer);
         let (sender, sender_signers) = self.sponsor.unwrap_or_else(|| (account, signers.clone()));
-        let issuer = Issuer { account, signers, sender, sender_signers, expiry_blocks: self.expiry_blocks };
+        let issuer = Issuer {
+            account,
+            signers,
+            sender,
+            sender_signers,
+            expiry_blocks: self.expiry_blocks,
+            is_store_shared: self.store.is_some(),
+        };
         let chain = retry(|| Chain::open(self.client.clone(), sender, self.min_height)).await?;
         let (records, log) = match journal {
             Some(journal) => load_journal(journal, &issuer, &chain).await.map(|(records, log)| (records, Some(log)))?,

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bizra_proto::v1;
 use bizra_simplex::types::Digest;
-use bizra_transaction::{Address, ChainId};
+use bizra_transaction::{Address, AnyTransaction, ChainId};
 use tokio::sync::watch;
 
 use crate::client::Client;
@@ -29,6 +29,12 @@ pub(super) struct Rules {
 }
 
 impl Rules {
+    /// True if the transaction is for this chain.
+    pub(super) fn cover(&self, transaction: &AnyTransaction<'_>) -> bool {
+        transaction.terms.chain == self.chain
+            && transaction.envelope.as_ref().is_none_or(|envelope| Some(envelope.genesis_hash) == self.genesis_hash)
+    }
+
     async fn read(client: &Client) -> Result<Self, ClientError> {
         let (taken, chain) = (Instant::now(), client.chain().await?);
         let minimum_fee = chain.policy.as_ref().map_or(0, |policy| policy.minimum_fee);

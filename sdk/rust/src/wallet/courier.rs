@@ -96,13 +96,15 @@ impl Courier<'_> {
         let mut changed = Vec::new();
         for record in &records {
             // The newest version must have the effect that the outcome states.
-            if let Some(outcome) = &record.body.outcome
-                && outcome.reason.is_some() != record.cancels().is_some()
-            {
-                let mut record = record.clone();
-                record.add(issuer.sign_again(&record, outcome.reason.clone(), &[], &snapshot).await?);
-                changed.push(record);
-            }
+            let reason = record.body.outcome.as_ref().and_then(|outcome| outcome.reason.as_deref());
+            let version = match (record.applied(), reason, record.cancels()) {
+                (Some(applied), _, Some(_)) => applied.clone(),
+                (_, Some(reason), None) => issuer.cancel(record, reason, &snapshot).await?,
+                _ => continue,
+            };
+            let mut record = record.clone();
+            record.add(version);
+            changed.push(record);
         }
         if changed.is_empty() {
             return steps::deliver(self.shared, records).await;

@@ -9,7 +9,7 @@ use futures::{StreamExt as _, stream};
 use tokio::sync::mpsc;
 
 use super::chain::Snapshot;
-use super::issuer::keys;
+use super::issuer::{keys, sign};
 use super::record::{Record, Version};
 use super::request::{sponsored, with_party};
 use super::steps::Fault;
@@ -80,8 +80,7 @@ impl Draft {
     async fn sign(self) -> Result<Record, (String, SignerError)> {
         let Self(mut record, unsigned) = self;
         if let Some((unsigned, signers)) = unsigned {
-            let signed = Signer::sign_all(&signers, &unsigned).await;
-            record.add(Version { transaction: signed.map_err(|error| (record.id.clone(), error))?, cancels: None });
+            record.add(sign(&signers, &unsigned, None).await.map_err(|error| (record.id.clone(), error))?);
         }
         Ok(record)
     }
@@ -109,11 +108,7 @@ impl Intake<'_> {
         }
         let drafts = self.draft_group().await?;
         let signed: Vec<_> = stream::iter(drafts).map(Draft::sign).buffered(SIGNING_MAX).collect().await;
-        for (id, error) in signed.iter().filter_map(|signed| signed.as_ref().err()) {
-            for call in self.calls.extract_if(.., |call| call.id == *id) {
-                let _ = call.reply.send(Err(PayError::unknown(id, error)));
-            }
-        }
+        self.fail_unsigned(signed.iter().filter_map(|signed| signed.as_ref().err()));
         // The records after a failure would leave a gap in the nonces.
         let records: Vec<_> = signed.into_iter().map_while(Result::ok).collect();
         if store.insert(&records).await? {
@@ -127,21 +122,35 @@ impl Intake<'_> {
         Ok(())
     }
 
+    fn fail_unsigned<'a>(&mut self, failures: impl IntoIterator<Item = &'a (String, SignerError)>) {
+        for (id, error) in failures {
+            for call in self.calls.extract_if(.., |call| call.id == *id) {
+                let _ = call.reply.send(Err(PayError::unknown(id, error)));
+            }
+        }
+    }
+
     /// Opens the parked records, and adds the requested cancellations. Returns true if the records must be read again.
-    async fn amend(&self, known: &HashMap<String, Record>) -> Result<bool, Fault> {
+    async fn amend(&mut self, known: &HashMap<String, Record>) -> Result<bool, Fault> {
         let Shared { store, issuer, chain, .. } = self.shared;
-        let mut changed = HashMap::new();
+        let (mut changed, mut failed) = (HashMap::new(), Vec::new());
         for call in &self.calls {
             let Some(record) = known.get(&call.id).filter(|record| record.sender == issuer.sender) else { continue };
             if record.is_parked() {
                 changed.insert(&call.id, Record { is_open: true, ..record.clone() });
             } else if call.must_cancel(record) {
                 let mut record = record.clone();
-                record.add(issuer.sign_again(&record, Some(CANCELED.to_owned()), &[], &chain.snapshot()).await?);
-                changed.insert(&call.id, record);
+                match issuer.cancel(&record, CANCELED, &chain.snapshot()).await {
+                    Ok(version) => {
+                        record.add(version);
+                        changed.insert(&call.id, record);
+                    }
+                    Err(error) => failed.push((record.id, error)),
+                }
             }
         }
         let changed: Vec<_> = changed.into_values().collect();
+        self.fail_unsigned(&failed);
         store.update(&changed).await?;
         Ok(!changed.is_empty())
     }
@@ -166,9 +175,8 @@ impl Intake<'_> {
                 }
                 (Some(record), _) if !call.must_cancel(record) => {
                     let Some(result) = waiters::result(record) else {
-                        let co_signers =
-                            if let Wish::Execute(request) = call.wish { request.co_signers } else { Vec::new() };
-                        waiters.add(record, call.reply, co_signers);
+                        let stated = if let Wish::Execute(request) = call.wish { Some(request) } else { None };
+                        waiters.add(record, call.reply, stated);
                         wake.notify_one();
                         continue;
                     };

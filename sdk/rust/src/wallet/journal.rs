@@ -34,7 +34,11 @@ pub trait Journal: Send + Sync {
 
 /// A journal with one JSON object on each line. The file is locked while it is open.
 #[derive(Debug)]
-pub struct FileJournal(File);
+pub struct FileJournal {
+    file: File,
+    /// The size after the last load or append. The lock does not stop the TypeScript SDK, nor work on every file system.
+    size: u64,
+}
 
 impl FileJournal {
     /// Opens or creates the file.
@@ -47,8 +51,16 @@ impl FileJournal {
         if cfg!(unix) {
             File::open(path.parent().unwrap_or(&path))?.sync_all()?;
         }
-        Ok(Self(file))
+        Ok(Self { size: file.metadata()?.len(), file })
     }
+
+    fn check_size(&self) -> io::Result<()> {
+        if self.file.metadata()?.len() == self.size { Ok(()) } else { Err(shared_journal()) }
+    }
+}
+
+pub(super) fn shared_journal() -> io::Error {
+    io::Error::other("another wallet writes to it; replicas need a SQLite or PostgreSQL store")
 }
 
 impl Journal for FileJournal {
@@ -58,8 +70,8 @@ impl Journal for FileJournal {
 
     fn load(&mut self) -> io::Result<Vec<JournalEntry>> {
         let mut bytes = Vec::new();
-        self.0.rewind()?;
-        self.0.read_to_end(&mut bytes)?;
+        self.file.rewind()?;
+        self.file.read_to_end(&mut bytes)?;
         let bytes_of_lines = bytes.iter().rposition(|&byte| byte == b'\n').map_or(0, |last| last + 1);
         let (lines, tail) = bytes.split_at(bytes_of_lines);
         let mut entries = Vec::new();
@@ -71,13 +83,17 @@ impl Journal for FileJournal {
         if let Ok(entry) = serde_json::from_slice(tail) {
             // An editor may have removed the last newline.
             entries.push(entry);
-            self.0.write_all(b"\n")?;
+            self.file.write_all(b"\n")?;
+            self.size = bytes.len() as u64 + 1;
         } else {
             // A crash interrupted this write, so its transaction was never sent.
-            self.0.set_len(bytes_of_lines as u64)?;
+            self.size = bytes_of_lines as u64;
+            if !tail.is_empty() {
+                self.file.set_len(self.size)?;
+            }
         }
         // The process that wrote the entries may have died before it synced them.
-        self.0.sync_data().map(|()| entries)
+        self.file.sync_data().map(|()| entries)
     }
 
     fn append(&mut self, entries: &[JournalEntry]) -> io::Result<()> {
@@ -86,8 +102,11 @@ impl Journal for FileJournal {
             serde_json::to_writer(&mut lines, entry)?;
             lines.push(b'\n');
         }
-        self.0.write_all(&lines)?;
-        self.0.sync_data()
+        self.check_size()?;
+        self.file.write_all(&lines)?;
+        self.size += lines.len() as u64;
+        self.file.sync_data()?;
+        self.check_size()
     }
 }
 
@@ -98,6 +117,14 @@ mod tests {
 
     fn entry(id: &str) -> JournalEntry {
         JournalEntry { id: id.to_owned(), transaction: "00".to_owned(), cancels: None }
+    }
+
+    #[test]
+    fn a_writer_that_ignores_the_lock_is_detected() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let mut journal = FileJournal::open(&file).unwrap();
+        std::fs::write(&file, "{}\n").unwrap();
+        assert!(journal.append(&[entry("a")]).unwrap_err().to_string().contains("another wallet"));
     }
 
     #[test]

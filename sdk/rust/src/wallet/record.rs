@@ -97,6 +97,12 @@ impl Record {
         self.body.versions.last()?.cancels.clone()
     }
 
+    /// The version with which the payment was applied.
+    pub(super) fn applied(&self) -> Option<&Version> {
+        let outcome = self.body.outcome.as_ref().filter(|outcome| outcome.reason.is_none())?;
+        self.body.versions.get(outcome.place.as_ref()?.version)
+    }
+
     pub(super) fn is_parked(&self) -> bool {
         !self.is_open && self.body.outcome.is_none()
     }

@@ -20,7 +20,9 @@ pub enum PayError {
         detail: String,
     },
     /// The payment may have been applied, or may still be.
-    #[error("the outcome of the payment is unknown: {cause}; pay again with the ID {id:?}, and never with a new one")]
+    #[error(
+        "the outcome of the payment is unknown: {cause}; repeat the request with the ID {id:?}, and never with a new one"
+    )]
     OutcomeUnknown {
         /// The payment's ID.
         id: String,

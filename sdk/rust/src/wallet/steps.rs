@@ -112,8 +112,8 @@ pub(super) async fn deliver(shared: &Shared, records: Vec<Record>) -> Result<Rou
                     (true, Some(Blocker { nonce: Some(nonce), id: None, detail, ..attempt.blocker() }));
             }
             Step::Finalized(_) | Step::Superseded | Step::Unknown if !attempt.record.is_open => {
-                if newest == Response::Failed && attempt.record.cancels().is_none() {
-                    tracing::error!(id = attempt.record.id, "a finished payment has failed on the restored chain");
+                if (newest == Response::Failed || step == Step::Superseded) && attempt.record.applied().is_some() {
+                    tracing::error!(id = attempt.record.id, "an applied payment is not applied on the restored chain");
                 }
             }
             Step::Unknown => ended.push(Record { is_open: false, ..attempt.record }),
@@ -181,7 +181,8 @@ impl Steps<'_> {
 
     async fn decide(&self, attempt: &Attempt, is_first: bool) -> Result<Step, ClientError> {
         let (Shared { issuer, chain, waiters, .. }, record) = (self.shared, &attempt.record);
-        let (is_cancellation, has_fixed_fee) = (record.cancels().is_some(), record.body.fixed_fee);
+        let (is_cancellation, stated) = (record.cancels().is_some(), waiters.stated(&record.id));
+        let has_fixed_fee = stated.as_ref().map_or(record.body.fixed_fee, |request| request.fee.is_some());
         let situation = Situation { is_first, is_cancellation, has_fixed_fee, can_sign: true };
         // The keys matter only for a renewal, and checking them can take a request.
         let step = attempt.decide(situation);
@@ -191,7 +192,7 @@ impl Steps<'_> {
         let signers = if is_cancellation {
             Some(issuer.sender_signers.clone())
         } else {
-            issuer.signers_for(record, &waiters.co_signers(&record.id))
+            issuer.authority(record, stated.as_ref(), &chain.snapshot().rules).map(|authority| authority.signers)
         };
         let can_sign = match signers.as_deref().map(keys) {
             Some(held) if response(attempt.newest()) == Response::Unauthorized => {
@@ -209,10 +210,7 @@ impl Steps<'_> {
         let Snapshot { rules, account, .. } = self.snapshot().await?;
         Ok(attempt.record.newest().is_some_and(|newest| match response(attempt.newest()) {
             Response::Expired => newest.terms.expiry_height <= account.height,
-            Response::ExpiryTooFar => {
-                newest.terms.expiry_height
-                    > account.height.saturating_add(RECEIPT_BLOCKS.max(self.shared.issuer.expiry_blocks))
-            }
+            Response::ExpiryTooFar => newest.terms.expiry_height > account.height.saturating_add(RECEIPT_BLOCKS),
             Response::FeeTooLow => newest.terms.fee < rules.minimum_fee,
             _ => true,
         }))
@@ -221,7 +219,11 @@ impl Steps<'_> {
     async fn add_version(&self, mut record: Record, cancels: Option<String>) -> Result<Record, Fault> {
         let Shared { issuer, waiters, .. } = self.shared;
         tracing::debug!(id = record.id, nonce = record.nonce, cancels, "signing another version of a payment");
-        record.add(issuer.sign_again(&record, cancels, &waiters.co_signers(&record.id), self.snapshot().await?).await?);
+        let (snapshot, stated) = (self.snapshot().await?, waiters.stated(&record.id));
+        record.add(match cancels {
+            Some(reason) => issuer.cancel(&record, &reason, snapshot).await?,
+            None => issuer.renew(&record, record.nonce.unwrap_or(0), stated.as_ref(), snapshot).await?,
+        });
         Ok(record)
     }
 
@@ -235,11 +237,14 @@ impl Steps<'_> {
             }
         } else if (policy.trusts_node || agreement.is_some())
             && record.cancels().is_none()
-            && issuer.signers_for(&record, &waiters.co_signers(&record.id)).is_some()
+            && issuer.authority(&record, waiters.stated(&record.id).as_ref(), &chain.snapshot().rules).is_some()
         {
-            record.nonce = Some(store.position(issuer.sender, self.snapshot().await?.next_nonce()).await?.next_nonce);
-            record = self.add_version(record, None).await?;
-            record.body.versions.drain(..versions.len());
+            let (snapshot, stated) = (self.snapshot().await?, waiters.stated(&record.id));
+            let nonce = store.position(issuer.sender, snapshot.next_nonce()).await?.next_nonce;
+            record.body.versions = vec![issuer.renew(&record, nonce, stated.as_ref(), snapshot).await?];
+            record.nonce = Some(nonce);
+        } else if policy.trusts_agreement && agreement.is_none() && chain.client.route.urls.len() > 1 {
+            record.is_open = false;
         } else {
             record.refuse("NonceTooLow", "another program with the same key has used the nonce");
         }

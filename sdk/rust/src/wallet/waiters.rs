@@ -7,9 +7,8 @@ use std::time::Instant;
 use tokio::sync::oneshot;
 
 use super::record::Record;
-use super::{Blocker, PayError, PaymentState};
+use super::{Blocker, PayError, PaymentState, Request};
 use crate::client::Receipt;
-use crate::signer::Signer;
 
 pub(super) type Reply = oneshot::Sender<Result<Receipt, PayError>>;
 
@@ -28,7 +27,8 @@ struct Inner {
 #[derive(Default)]
 struct Waiting {
     nonce: u64,
-    co_signers: Vec<Signer>,
+    /// The request, if a call has stated it.
+    stated: Option<Request>,
     replies: Vec<(Instant, Reply)>,
 }
 
@@ -39,7 +39,7 @@ pub(super) fn result(record: &Record) -> Option<Result<Receipt, PayError>> {
         PaymentState::Applied(receipt) => Ok(receipt),
         PaymentState::NotApplied { reason, detail, .. } => Err(PayError::NotApplied { reason, detail }),
         PaymentState::Unknown => {
-            Err(PayError::unknown(&record.id, "the node has pruned its block; use an archive node"))
+            Err(PayError::unknown(&record.id, "the node has pruned its block, or nodes disagree; use an archive node"))
         }
     })
 }
@@ -49,13 +49,11 @@ impl Waiters {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn add(&self, record: &Record, reply: Reply, co_signers: Vec<Signer>) {
+    pub(super) fn add(&self, record: &Record, reply: Reply, stated: Option<Request>) {
         let mut inner = self.lock();
         let waiting = inner.by_id.entry(record.id.clone()).or_default();
         waiting.nonce = record.nonce.unwrap_or(0);
-        if !co_signers.is_empty() {
-            waiting.co_signers = co_signers;
-        }
+        waiting.stated = stated.or(waiting.stated.take());
         waiting.replies.retain(|(_, reply)| !reply.is_closed());
         waiting.replies.push((Instant::now(), reply));
     }
@@ -64,8 +62,8 @@ impl Waiters {
         self.lock().by_id.iter().filter(|(_, waiting)| waiting.nonce <= nonce).map(|(id, _)| id.clone()).collect()
     }
 
-    pub(super) fn co_signers(&self, id: &str) -> Vec<Signer> {
-        self.lock().by_id.get(id).map(|waiting| waiting.co_signers.clone()).unwrap_or_default()
+    pub(super) fn stated(&self, id: &str) -> Option<Request> {
+        self.lock().by_id.get(id)?.stated.clone()
     }
 
     pub(super) fn answer(&self, id: &str, result: &Result<Receipt, PayError>) {

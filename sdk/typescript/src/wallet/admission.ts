@@ -77,7 +77,7 @@ export class Admission {
       let refusal: Refusal | undefined;
       if (cost > remaining) {
         const detail = `it needs ${cost} base units of the coin, but ${String(address)} has ${remaining} left`;
-        const remedy = cost > fee ? 'fund it' : 'fund it, or use a sponsor';
+        const remedy = cost > fee ? 'fund it, and use a new ID' : 'fund it or add a sponsor, and use a new ID';
         refusal = { reason: 'InsufficientBalance', detail: `${detail}; ${remedy}` };
       } else if (fee < minimumFee) {
         refusal = { reason: 'FeeTooLow', detail: `its fee of ${fee} is below the chain's minimum of ${minimumFee}` };

@@ -22,7 +22,9 @@ fn a_command_with_an_id_has_one_outcome() {
     terminal.fails(&format!("{mint} --from @owner"), "--store");
     assert_eq!(terminal.json("tx status deposit --from @owner --store owner.key.db")["state"], "Applied");
     terminal.fails("tx cancel deposit", "too late");
-    terminal.ok("tx cancel withdrawn");
+    terminal.fails("tx cancel deposit --key first.key --store owner.key.db", "has no ID");
+    terminal.fails(&format!("{mint} --store dbname=payments"), "postgres://");
+    terminal.ok("tx cancel withdrawn --unused");
     terminal.fails(&mint.replace("deposit", "withdrawn"), "Canceled");
 
     let pay = "tx send --key holder.key --asset 1 --to @first --amount 100";
@@ -61,4 +63,18 @@ fn prepared_files_differ_and_a_sponsored_one_outlasts_the_accounts_payments() {
     {
         assert!(terminal.run(&line, true)[1].contains(cause), "{line}");
     }
+}
+
+#[test]
+fn a_stored_request_gets_the_accounts_signature_only_if_its_key_holder_repeats_it() {
+    let terminal = bank();
+    let mint =
+        |id: &str, amount: u64| format!("asset mint 1 --to @holder --amount {amount} --id {id} --store owner.key.db");
+    terminal.fails(&(mint("unwanted", 700) + " --from @owner --key first.key"), "Unauthorized");
+    terminal.fails(&mint("next", 1), "unwanted");
+    terminal.ok("tx cancel unwanted");
+    terminal.ok(&mint("next", 1));
+    terminal.fails(&(mint("wanted", 20) + " --from @owner --key first.key"), "Unauthorized");
+    terminal.ok(&mint("wanted", 20));
+    assert_eq!(balance(&terminal), "21");
 }

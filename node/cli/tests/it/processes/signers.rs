@@ -148,7 +148,7 @@ fn a_receipt_verifies_with_the_network_stopped_and_a_changed_one_does_not() {
         assert_eq!(proven, [&json!("Applied"), &json!("250"), &json!(to), &paid["height"]]);
         assert!(shown["epoch"].as_u64() > Some(1), "{shown}");
     }
-    let changed = fs::read_to_string(&receipt).unwrap().replace(&format!("09{:016x}", 250), &format!("09{:016x}", 950));
-    fs::write(&receipt, changed).unwrap();
+    let forged = fs::read_to_string(&receipt).unwrap().replace(&format!("09{:016x}", 250), &format!("09{:016x}", 950));
+    fs::write(&receipt, forged).unwrap();
     assert!(check(&receipt, &["--genesis", &genesis]).unwrap_err().contains("InvalidProof"));
 }

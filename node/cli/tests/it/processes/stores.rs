@@ -81,6 +81,11 @@ async fn a_refusal_is_final_in_a_journal_and_after_its_import() {
         wallet.close().await;
     }
     assert_eq!(setup.received().await, 100);
+
+    treasury.cancel("disputed", None).await.unwrap();
+    setup.wallet("other", false, &[("disputed", 1, 90, 9_000)]).await.close().await;
+    let error = setup.stored(&setup.signer).await.options(setup.file("other")).open().await.unwrap_err();
+    assert!(error.to_string().contains("another payment"), "{error}");
 }
 
 #[derive(Clone, Default)]

@@ -11,6 +11,7 @@ use super::{Record, StoreError};
 use crate::client::retry;
 use crate::wallet::chain::{Chain, Rules};
 use crate::wallet::issuer::Issuer;
+use crate::wallet::journal::shared_journal;
 use crate::wallet::record::Version;
 use crate::wallet::{Journal, JournalEntry, PayError};
 
@@ -51,7 +52,7 @@ impl Log {
 
 fn check_alone(journal: &mut dyn Journal, length: usize) -> io::Result<()> {
     if !journal.is_exclusive() && journal.load()?.len() > length {
-        return Err(io::Error::other("another wallet writes to it; replicas need a SQLite or PostgreSQL store"));
+        return Err(shared_journal());
     }
     Ok(())
 }
@@ -66,7 +67,9 @@ fn entries(old: Option<&Record>, new: &Record) -> Vec<JournalEntry> {
     let signed = new.body.versions.iter().skip(written).filter(|_| new.nonce.is_some());
     let outcome = new.body.outcome.as_ref().filter(|_| old.is_none_or(|old| old.body.outcome.is_none()));
     let refusal = outcome.and_then(|outcome| outcome.reason.clone()).map(|reason| entry(&marker(new), Some(reason)));
-    signed.map(|version| entry(&version.transaction, version.cancels.clone())).chain(refusal).collect()
+    // After a restore of the chain, the newest entry is sent again, so it must not be a cancellation that came too late.
+    let winner = new.applied().filter(|_| outcome.is_some() && new.cancels().is_some());
+    signed.chain(winner).map(|version| entry(&version.transaction, version.cancels.clone())).chain(refusal).collect()
 }
 
 /// The first version without its last signature.
@@ -127,11 +130,14 @@ fn restore(
         }
         return Ok(());
     }
-    let AnyTransaction { sender, terms, envelope, .. } =
-        AnyTransaction::decode_any(&transaction).map_err(|_| FOREIGN)?;
-    let has_other_genesis = envelope.is_some_and(|envelope| Some(envelope.genesis_hash) != rules.genesis_hash);
-    if has_other_genesis || (sender, terms.chain) != (record.sender, rules.chain) {
+    let signed = AnyTransaction::decode_any(&transaction).ok().filter(AnyTransaction::has_valid_signatures);
+    let signed = signed.ok_or("is damaged; restore the journal")?;
+    if !rules.cover(&signed) || signed.sender != record.sender {
         return Err(FOREIGN);
+    }
+    let AnyTransaction { terms, action, .. } = signed;
+    if entry.cancels.is_none() && !record.matches(action) {
+        return Err(SIGNED_TWICE);
     }
     if record.nonce != Some(terms.nonce) {
         if record.body.outcome.is_some() {

@@ -173,12 +173,12 @@ impl Store {
             loop {
                 let (known, mut missing) = (self.get(account, &ids).await?, Vec::new());
                 for record in group {
-                    match (known.get(&record.id), record.requested()) {
-                        (None, _) => missing.push(record.clone()),
-                        (Some(stored), Some(requested)) if !stored.matches(requested.action.clone()) => {
+                    match known.get(&record.id) {
+                        None => missing.push(record.clone()),
+                        Some(stored) if is_imported(record, stored) => {}
+                        Some(_) => {
                             return Err(taken(format!("the store has another payment with the ID {:?}", record.id)));
                         }
-                        (Some(_), _) => {}
                     }
                 }
                 if self.insert(&missing).await? {
@@ -192,6 +192,12 @@ impl Store {
         }
         Ok(())
     }
+}
+
+/// True if the stored record continues the history of the journal's.
+fn is_imported(record: &Record, stored: &Record) -> bool {
+    let has_versions = record.body.versions.iter().all(|version| stored.body.versions.contains(version));
+    record.nonce == stored.nonce && (record.nonce.is_none() || has_versions)
 }
 
 impl fmt::Debug for Store {

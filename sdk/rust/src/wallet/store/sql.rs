@@ -37,13 +37,18 @@ fn driver(location: &OsStr) -> Result<Box<dyn Driver>, StoreError> {
         Some(("postgres" | "postgresql", _)) => Ok(Box::new(super::postgres::Postgres::new(&text)?)),
         // A mistyped URL or a connection string must not become a new, empty store.
         #[cfg(feature = "sqlite")]
-        None if !text.starts_with("postgres:") && !text.starts_with("postgresql:") && !text.contains("host=") => {
-            Ok(Box::new(super::sqlite::Sqlite::new(location.as_ref())?))
-        }
-        _ => Err(StoreError::Unusable(
-            "a store is a postgres:// URL or the path of a SQLite file; in Rust, enable the feature `postgres` or `sqlite`".to_owned(),
+        None if !is_connection_string(text.trim()) => Ok(Box::new(super::sqlite::Sqlite::new(location.as_ref())?)),
+        _ if !cfg!(all(feature = "postgres", feature = "sqlite")) => Err(StoreError::Unusable(
+            "this store is invalid, or needs the feature `postgres` or `sqlite` of bizra-client".to_owned(),
         )),
+        _ => Err(StoreError::Unusable("a store is a postgres:// URL or the path of a SQLite file".to_owned())),
     }
+}
+
+#[cfg(feature = "sqlite")]
+fn is_connection_string(text: &str) -> bool {
+    let rest = text.trim_start_matches(|character: char| character.is_ascii_alphanumeric() || character == '_');
+    rest.trim_start().starts_with('=') || text.starts_with("postgres:") || text.starts_with("postgresql:")
 }
 
 pub(super) struct Sql(Box<dyn Driver>);
