@@ -11,7 +11,7 @@ use crate::chain_store::ChainStore;
 use crate::configuration::LoadedGenesis;
 use crate::light::verify_signatures;
 use crate::recovery::PinnedRestarts;
-use crate::snapshot::{Chain, EpochWalk, Proven};
+use crate::snapshot::{Chain, EpochWalk, Proven, walk_at};
 use crate::state::recent_block;
 use crate::storage::{Database, StorageError};
 
@@ -61,11 +61,8 @@ impl Replay {
         let last = blocks.get(blocks.finalized().0)?.map(|stored| stored.block).filter(|_| snapshot_epoch.is_none());
         let epoch = snapshot_epoch.or(last.as_ref().map(|last| restarts.after(last).unwrap_or(last.epoch)));
         let chain = Chain::new(genesis, restarts.clone());
-        // The older links were verified when they were stored, and their number grows with the chain.
-        let walk = match epoch.and_then(|epoch| anchor_epoch(&restarts, epoch)) {
-            Some(anchor) => EpochWalk::after_verified(&chain, blocks.link(anchor)?)?,
-            None => EpochWalk::new(&chain)?,
-        };
+        let anchor = epoch.and_then(|epoch| anchor_epoch(&restarts, epoch));
+        let walk = walk_at(&chain, &blocks, anchor.map_or(Epoch(0), Epoch::next))?;
         let (genesis_hash, proven) = (genesis.hash, [None, None]);
         let mut replay = Self { store, genesis_hash, restarts, walk, last, proven, transactions: 0 };
         while Some(replay.epoch()) < epoch {

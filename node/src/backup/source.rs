@@ -92,9 +92,7 @@ impl BackupSource {
 
     /// The link that leads out of an epoch. A reader uses none for an epoch that a restart has ended.
     pub(super) fn link(&self, epoch: Epoch) -> Result<Option<Link>, StorageError> {
-        let link = self.blocks.links(epoch, 1)?.pop().filter(|_| self.restarts.consensus().ending(epoch).is_none());
-        let corrupt = |error| StorageError::Corrupt(format!("the link of epoch {epoch} is unreadable: {error}"));
-        link.map(|link| Link::decode(link).map_err(corrupt)).transpose()
+        if self.restarts.consensus().ending(epoch).is_some() { Ok(None) } else { self.blocks.find_link(epoch) }
     }
 
     /// The epochs from `first` to that of the executed block at `height`, each with its last height up to there.

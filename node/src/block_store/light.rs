@@ -31,10 +31,15 @@ impl BlockStore {
         Ok(links)
     }
 
+    /// The link of an epoch, if it is stored.
+    pub fn find_link(&self, epoch: Epoch) -> Result<Option<Link>, StorageError> {
+        let corrupt = |error| StorageError::Corrupt(format!("the link of epoch {epoch} is unreadable: {error}"));
+        self.links(epoch, 1)?.pop().map(|link| Link::decode(link).map_err(corrupt)).transpose()
+    }
+
     /// A link that must exist.
     pub fn link(&self, epoch: Epoch) -> Result<Link, StorageError> {
-        let link = self.links(epoch, 1)?.pop().and_then(|link| Link::decode(link).ok());
-        link.ok_or_else(|| StorageError::Corrupt(format!("the link of epoch {epoch} is missing")))
+        self.find_link(epoch)?.ok_or_else(|| StorageError::Corrupt(format!("the link of epoch {epoch} is missing")))
     }
 
     /// Like [`Self::links`], but within the gap it returns the next links that are stored.

@@ -41,8 +41,8 @@ pub(crate) fn fill_gap(chain: &Chain, blocks: &BlockStore, links: &[Link]) -> Re
     Ok(count)
 }
 
-/// Resumes a walk in an epoch that the stored links or a restart lead to.
-fn walk_at(chain: &Chain, blocks: &BlockStore, epoch: Epoch) -> Result<EpochWalk, StorageError> {
+/// Resumes a walk in an epoch that the stored links or a restart lead to. They were verified when they were stored.
+pub(crate) fn walk_at(chain: &Chain, blocks: &BlockStore, epoch: Epoch) -> Result<EpochWalk, StorageError> {
     if let Some(restart) = chain.restarts.beginning(epoch) {
         let mut walk = walk_at(chain, blocks, restart.block.epoch)?;
         return walk.pass_restart().map(|_| walk).map_err(corrupt);

@@ -25,7 +25,7 @@ pub mod store;
 mod walk;
 
 pub use folders::{DatabaseFolders, KeepAside, ResetOutcome, ResetWhen};
-pub(crate) use gap::fill_gap;
+pub(crate) use gap::{fill_gap, walk_at};
 pub use join::Progress;
 pub(crate) use links::VerifiedLinks;
 pub use maker::{SnapshotCallback, SnapshotMaker, SnapshotMetrics};

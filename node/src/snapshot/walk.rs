@@ -110,7 +110,7 @@ impl EpochWalk {
     }
 
     /// Starts after a link that an earlier walk has verified. The next link proves no snapshot.
-    pub(crate) fn after_verified(chain: &Chain, link: Link) -> Result<Self, LightError> {
+    pub(super) fn after_verified(chain: &Chain, link: Link) -> Result<Self, LightError> {
         let domain = chain.restarts.domain(chain.rules.genesis_hash, link.block.epoch);
         let current = TrustedEpoch::anchor(chain.rules, link.block.digest(), link.block, link.next)?.in_domain(domain);
         Ok(Self { current, ..Self::new(chain)? })
