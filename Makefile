@@ -357,6 +357,12 @@ bench-against: build-dist ## Compare this node with the binary OTHER, side by si
 	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
 	@$(DIST)/bizra-bench --node $(DIST)/bizra-node --rate $(or $(RATE),5000) $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) --duration 10 --runs 6 against $(OTHER)
 
+.PHONY: bench-alternating
+bench-alternating: build-dist ## Compare this node with the binary OTHER in RUNS=6 alternating pairs, with ACCOUNTS=1000000 (LOADS=steady,light,peak,overload,follower; RATE=10000, PEAK=15000); JSON in target/bench/
+	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
+	@$(DIST)/bizra-bench --node $(DIST)/bizra-node --accounts $(or $(ACCOUNTS),1000000) $(if $(RATE),--rate $(RATE)) --duration 20 \
+		--runs $(or $(RUNS),6) alternating $(OTHER) $(if $(LOADS),--loads $(LOADS)) $(if $(PEAK),--peak-rate $(PEAK))
+
 .PHONY: bench-assets
 bench-assets: build-dist ## Compare asset payments with coin transfers, and those with the binary OTHER, in turns at saturation (RUNS=6, ACCOUNTS=10000); JSON in target/bench/
 	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench

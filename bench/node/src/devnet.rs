@@ -20,6 +20,9 @@ const MONITORING: u16 = 4;
 /// Timeout for the validators to become ready.
 const START_TIMEOUT: Duration = Duration::from_mins(5);
 
+/// The preload starts within a second of readiness, and its metric changes several times per second.
+const PRELOAD_POLL_INTERVAL: Duration = Duration::from_millis(1_500);
+
 /// A running devnet; stopped when dropped.
 pub(crate) struct Devnet {
     child: Child,
@@ -34,8 +37,20 @@ impl Devnet {
         mode: Mode,
         directory: &Path,
     ) -> Result<Self, BenchError> {
+        Self::start_with(node, (accounts, 0), base_port, mode, directory)
+    }
+
+    /// Returns once the validators are ready and have preloaded their keys.
+    pub(crate) fn start_with(
+        node: &Path,
+        (accounts, full_nodes): (u32, u16),
+        base_port: u16,
+        mode: Mode,
+        directory: &Path,
+    ) -> Result<Self, BenchError> {
         let mut command = Command::new(node);
         command.args(["devnet", "--validators", &VALIDATORS.to_string(), "--accounts", &accounts.to_string()]);
+        command.args((full_nodes > 0).then(|| format!("--full-nodes={full_nodes}")));
         if mode == Mode::Opaque {
             command.arg("--opaque");
         }
@@ -57,7 +72,18 @@ impl Devnet {
             }
             std::thread::sleep(Duration::from_millis(200));
         }
+        let mut keys = None;
+        while std::mem::replace(&mut keys, sum(base_port, "bizra_transaction_cached_keys")) != keys {
+            std::thread::sleep(PRELOAD_POLL_INTERVAL);
+        }
         Ok(network)
+    }
+
+    /// The process IDs of the validators, followed by those of the full nodes.
+    pub(crate) fn processes(&self) -> Result<Vec<u32>, BenchError> {
+        let mut processes = children(self.child.id())?;
+        processes.sort_by_key(|process| !is_validator(*process));
+        Ok(processes)
     }
 
     fn is_ready(&self) -> bool {
@@ -71,12 +97,9 @@ impl Devnet {
     pub(crate) fn watch(&self) -> Result<Watch, BenchError> {
         let base_port = self.base_port;
         let syncs: Syncs = Box::new(move || {
-            let sum = |name: &str| {
-                monitoring_ports(base_port).map(|port| Metrics::scrape(port)?.value(name)).sum::<Option<f64>>()
-            };
-            Some(sum("bizra_consensus_syncs_total")? + sum("bizra_consensus_record_syncs_total")?)
+            Some(sum(base_port, "bizra_consensus_syncs_total")? + sum(base_port, "bizra_consensus_record_syncs_total")?)
         });
-        Watch::start(children(self.child.id())?, Some(syncs))
+        Watch::start(self.processes()?.into_iter().take(VALIDATORS).collect(), Some(syncs))
     }
 
     /// Stops the validators. `wait` closes the standard input of the devnet process, which then exits.
@@ -93,6 +116,17 @@ impl Drop for Devnet {
             let _ = self.stop();
         }
     }
+}
+
+/// A metric's sum over the validators.
+fn sum(base_port: u16, metric: &str) -> Option<f64> {
+    monitoring_ports(base_port).map(|port| Metrics::scrape(port)?.value(metric)).sum()
+}
+
+/// The configuration of a validator is in a directory such as `v0`.
+fn is_validator(process: u32) -> bool {
+    let arguments = std::fs::read_to_string(format!("/proc/{process}/cmdline")).unwrap_or_default();
+    arguments.rsplit('/').nth(1).is_some_and(|directory| directory.starts_with('v'))
 }
 
 fn node_ports(base_port: u16, offset: u16) -> impl Iterator<Item = u16> {

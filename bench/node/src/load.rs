@@ -9,7 +9,7 @@ use bizra_test_support::cpu::cpu_seconds;
 use serde_json::{Map, Value, json};
 
 use crate::BenchError;
-use crate::devnet::{Devnet, VALIDATORS};
+use crate::devnet::Devnet;
 use crate::usage::{Usage, Watch};
 
 /// Prefix of the line that `load` prints when it has finished signing and starts its clock.
@@ -142,7 +142,7 @@ impl Run {
     /// Converts a total into the cost per validator and finalized transaction.
     fn per_transaction(&self, total: f64) -> f64 {
         let finalised = self.number("/finalised");
-        if finalised == 0.0 { 0.0 } else { total / VALIDATORS as f64 / finalised }
+        if finalised == 0.0 { 0.0 } else { total / self.usage.processes as f64 / finalised }
     }
 
     /// CPU microseconds per validator and transaction.
@@ -156,9 +156,15 @@ impl Run {
         self.usage.threads.iter().map(each)
     }
 
+    /// The same for one thread name.
+    pub(crate) fn thread_per_transaction(&self, wanted: &str) -> f64 {
+        let thread = self.usage.threads.iter().find(|(name, _)| name == wanted);
+        thread.map_or(0.0, |(_, seconds)| self.per_transaction(seconds * 1e6))
+    }
+
     /// CPU microseconds that the load generator used per transaction.
     pub(crate) fn load_cpu_per_transaction(&self) -> Option<f64> {
-        self.load_cpu_seconds.map(|seconds| self.per_transaction(seconds * 1e6 * VALIDATORS as f64))
+        self.load_cpu_seconds.map(|seconds| self.per_transaction(seconds * 1e6 * self.usage.processes as f64))
     }
 
     /// Disk syncs per validator and transaction, including those of the signing record.

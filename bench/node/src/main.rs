@@ -7,6 +7,7 @@
 //! separately.
 
 mod against;
+mod alternating;
 mod assets;
 mod backup;
 mod cores;
@@ -110,6 +111,7 @@ struct Arguments {
 enum Action {
     Peer(peer::PeerArguments),
     Regions(regions::RegionsArguments),
+    Alternating(alternating::AlternatingArguments),
     /// Compare with another build of the node, running both at the same time.
     Against {
         /// The other `bizra-node` binary.
@@ -142,6 +144,7 @@ fn main() -> ExitCode {
     let result = match &arguments.action {
         None => each_mode(&|mode| bench(&arguments, mode)),
         Some(Action::Against { other }) => each_mode(&|mode| against::compare(&arguments, mode, other)),
+        Some(Action::Alternating(own)) => alternating::compare(&arguments, own).map(|()| true),
         Some(Action::Peer(peer)) => peer::compare(&arguments, peer),
         Some(Action::Regions(regions)) => regions::compare(&arguments, regions),
         Some(Action::Assets { other }) => assets::compare(&arguments, other.as_deref()).map(|()| true),

@@ -18,6 +18,8 @@ pub(crate) type Syncs = Box<dyn Fn() -> Option<f64>>;
 
 /// What the validators used during a run.
 pub(crate) struct Usage {
+    /// The number of measured processes.
+    pub(crate) processes: usize,
     /// Seconds of CPU, all validators together.
     pub(crate) cpu_seconds: f64,
     /// Database and signing record syncs of all validators, or `None` if they are not reported.
@@ -80,6 +82,7 @@ impl Watch {
             .collect();
         threads.sort_by(|(_, one), (_, other)| other.total_cmp(one));
         Ok(Usage {
+            processes: self.validators.len(),
             cpu_seconds: after.cpu_seconds - self.before.cpu_seconds,
             syncs: after.syncs.zip(self.before.syncs).map(|(after, before)| after - before),
             written_bytes: after.written_bytes - self.before.written_bytes,

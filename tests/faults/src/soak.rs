@@ -76,6 +76,9 @@ pub(crate) struct SoakArgs {
     /// Transfers per second. By default, the rate adapts to the current speed of the machine.
     #[arg(long)]
     rate: Option<u32>,
+    /// With --rate, sign during the run instead of in advance. That needs no disk space, but CPU time.
+    #[arg(long, requires = "rate")]
+    sign_live: bool,
     /// Number of accounts, which pay each other at random.
     #[arg(long, default_value_t = 1_000_000)]
     accounts: u32,
@@ -188,8 +191,10 @@ impl SoakArgs {
         let wanted = Arc::new(AtomicU32::new(rate));
         let load = self.load(&ports, rate, &wanted)?;
         // An idle network produces one block per second, so measure gaps only once the load has started.
-        let deadline = Instant::now() + START_TIMEOUT;
-        while transactions(&ports) < u64::from(rate) && Instant::now() < deadline {
+        while transactions(&ports) < u64::from(rate) && !load.is_finished() {
+            if interrupted.load(Ordering::Relaxed) {
+                return Err(FaultError::Interrupted);
+            }
             std::thread::sleep(POLL_INTERVAL);
         }
         let gaps: Vec<Gap> = ports.iter().map(|port| Gap::start(port + 1, &stopping)).collect();
@@ -256,7 +261,9 @@ impl SoakArgs {
         let setup = |error: &dyn std::fmt::Display| FaultError::Setup(error.to_string());
         let (accounts, seconds) = (self.accounts, self.length().as_secs().max(1));
         let options = format!("--pattern=random --rate={rate} --accounts={accounts} --duration={seconds}");
-        let load = load::parse(ports.iter().copied(), &options)?;
+        let mut load = load::parse(ports.iter().copied(), &options)?;
+        // Real clients do not sign on the validators' cores.
+        load.sign_into = (self.rate.is_some() && !self.sign_live).then(|| self.work.clone());
         let runtime = tokio::runtime::Runtime::new().map_err(|error| setup(&error))?;
         let wanted = Arc::clone(wanted);
         Ok(std::thread::spawn(move || {

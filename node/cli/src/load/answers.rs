@@ -17,8 +17,8 @@ use bizra_node::mempool::Naming;
 /// in the results.
 const MESSAGES_IN_FLIGHT_MAX: usize = 64;
 
-/// Maximum applied transactions accepted from one message. This is more than a block holds.
-const APPLIED_PER_MESSAGE_MAX: usize = 1 << 20;
+/// Maximum admitted or applied transactions accepted from one message. This is more than a block holds.
+const NUMBERS_PER_MESSAGE_MAX: usize = 1 << 20;
 
 /// How responses identify a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -39,8 +39,8 @@ impl Name {
 
 /// A response from the node.
 pub(super) enum Answer {
-    /// This many transactions were admitted for ordering.
-    Admitted(u64),
+    /// The transaction was admitted for ordering.
+    Admitted(Name),
     /// The transaction was rejected, with the reason.
     Refused(Name, String),
     /// The transaction is final, with the failure reason. The reason is empty if it was applied.
@@ -87,18 +87,21 @@ impl Answers {
 }
 
 fn of_progress(v1::SubmitProgress { admitted, refused, applied, failed, .. }: v1::SubmitProgress) -> Vec<Answer> {
-    let admitted = admitted.into_iter().map(|range| Answer::Admitted(range.count.into()));
+    let names = |first: u64, count: u32| (first..first.saturating_add(count.into())).map(Name::Number);
+    let admitted = admitted.into_iter().flat_map(|range| names(range.first, range.count));
+    let admitted = admitted.take(NUMBERS_PER_MESSAGE_MAX).map(Answer::Admitted);
     let refused = refused.into_iter().map(|one| Answer::Refused(Name::Number(one.number), one.reason));
-    let applied = applied.into_iter().flat_map(|range| range.first..range.first.saturating_add(range.count.into()));
-    let applied =
-        applied.take(APPLIED_PER_MESSAGE_MAX).map(|number| Answer::Final(Name::Number(number), String::new()));
+    let applied = applied.into_iter().flat_map(|range| names(range.first, range.count));
+    let applied = applied.take(NUMBERS_PER_MESSAGE_MAX).map(|name| Answer::Final(name, String::new()));
     let failed = failed.into_iter().map(|one| Answer::Final(Name::Number(one.number), one.reason));
     admitted.chain(refused).chain(applied).chain(failed).collect()
 }
 
 fn of_event(event: Event) -> Answer {
     match event {
-        Event::Admission(admission) if admission.rejection.is_empty() => Answer::Admitted(1),
+        Event::Admission(admission) if admission.rejection.is_empty() => {
+            Answer::Admitted(Name::Id(admission.transaction_id))
+        }
         Event::Admission(admission) => Answer::Refused(Name::Id(admission.transaction_id), admission.rejection),
         Event::Receipt(receipt) => Answer::Final(Name::Id(receipt.transaction_id), receipt.failure),
     }

@@ -10,6 +10,7 @@ mod funding;
 mod parallel;
 mod plan;
 mod report;
+mod spool;
 mod stream;
 
 use std::num::{NonZeroU32, NonZeroUsize};
@@ -31,6 +32,7 @@ pub use plan::Pattern;
 use plan::{End, Plan, Scheduled, Section};
 use report::Report;
 pub use report::{Latency, Minute, Summary};
+use spool::Spool;
 
 /// Submit signed transfers at a fixed rate and measure the time to finality.
 #[derive(Args, Clone, Debug)]
@@ -101,6 +103,9 @@ pub struct RunArgs {
         value_parser = clap::value_parser!(u64).range(1..=plan::FIRST_SECONDS_MAX)
     )]
     pub sign_ahead: u64,
+    /// Sign the whole run in advance, into a temporary file in this directory. A transfer takes 272 bytes.
+    #[arg(long, value_name = "DIR", conflicts_with = "sign_ahead")]
+    pub sign_into: Option<PathBuf>,
     /// Seconds to wait for receipts after the last submission.
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     pub drain: u64,
@@ -173,7 +178,13 @@ impl RunArgs {
         let mut plan =
             Plan::new((Client::chain_id(&chain)?, self.memo_bytes, self.pattern), keys, nonces, (end, rate), streams);
         plan.asset = asset;
-        let section = plan.sign(self.sign_ahead, chain.finalized_height);
+        let spool = self.sign_into.as_deref().map(|directory| {
+            Spool::sign(&mut plan, chain.finalized_height, directory).map_err(|error| {
+                CliError::Failed(format!("cannot sign into {}: {error}; check --sign-into", directory.display()))
+            })
+        });
+        let mut source = Source { spool: spool.transpose()?, plan };
+        let section = source.next(self.sign_ahead, chain.finalized_height)?;
 
         progress(format_args!("submitting {} a second to {} nodes", self.rate, clients.len()));
         let drain = Duration::from_secs(self.drain);
@@ -185,7 +196,7 @@ impl RunArgs {
                 (sender, tokio::spawn(stream::run(client.channel(), schedule, start, drain)))
             })
             .unzip();
-        let offered = supply(&first, plan, section, senders).await?;
+        let offered = supply(&first, source, section, senders).await?;
         let mut report = Report::new(self, offered);
         for run in runs {
             report.add(run.await.map_err(CliError::failed)?, start);
@@ -194,11 +205,23 @@ impl RunArgs {
     }
 }
 
-/// Feeds each stream its part of a section, and signs the next section while that one is sent. Returns the number of
+/// The sections of a run that are not sent yet.
+struct Source {
+    plan: Plan,
+    spool: Option<Spool>,
+}
+
+impl Source {
+    fn next(&mut self, seconds: u64, height: u64) -> Result<Option<Section>, CliError> {
+        self.spool.as_mut().map_or_else(|| Ok(self.plan.sign(seconds, height)), Spool::read).map_err(CliError::failed)
+    }
+}
+
+/// Feeds each stream its part of a section, and prepares the next section while that one is sent. Returns the number of
 /// transactions in the plan.
 async fn supply(
     client: &Client,
-    mut plan: Plan,
+    mut source: Source,
     mut section: Option<Section>,
     streams: Vec<mpsc::Sender<Vec<Scheduled>>>,
 ) -> Result<u64, CliError> {
@@ -211,15 +234,14 @@ async fn supply(
         if !open {
             break;
         }
-        let height = if plan.is_signed() { 0 } else { client.chain().await?.finalized_height };
-        (plan, section) = tokio::task::spawn_blocking(move || {
-            let section = plan.sign(plan::SECTION_SECONDS, height);
-            (plan, section)
+        let height = if source.plan.is_signed() { 0 } else { client.chain().await?.finalized_height };
+        (section, source) = tokio::task::spawn_blocking(move || {
+            source.next(plan::SECTION_SECONDS, height).map(|section| (section, source))
         })
         .await
-        .map_err(CliError::failed)?;
+        .map_err(CliError::failed)??;
     }
-    Ok(plan.count())
+    Ok(source.plan.count())
 }
 
 #[cfg(test)]
@@ -255,11 +277,13 @@ mod tests {
         assert_eq!((summary.applied, summary.unanswered), (1_000, 0));
         // A batch is collected for 10 ms before it is sent.
         assert!(summary.latency_milliseconds.max > 10.0, "{:?}", summary.latency_milliseconds);
+        assert!(summary.admitted_latency_milliseconds.p50 < summary.latency_milliseconds.p50);
         let chain = Client::connect(&node.grpc).await.unwrap().chain().await.unwrap();
         assert_eq!(chain.transactions, 1_000);
         // Further runs continue at the accounts' nonces, whether they read them in groups or individually.
         for target in [&node.grpc, &node.ledger_only] {
-            let line = format!("--target {target} --rate 2000 --count 200 --accounts 50 --pattern random");
+            let line =
+                format!("--target {target} --rate 2000 --count 200 --accounts 50 --pattern random --sign-into .");
             assert_eq!(parse(&line).run.measure().await.unwrap().applied, 200);
         }
     }

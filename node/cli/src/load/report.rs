@@ -50,6 +50,8 @@ pub struct Summary {
     pub finalised_per_second: f64,
     /// Time from the scheduled submission to the finality notification.
     pub latency_milliseconds: Latency,
+    /// The same from the admission. The difference is the wait at the client, which grows while a node is overloaded.
+    pub admitted_latency_milliseconds: Latency,
     /// Results for each minute, if the run is longer than one minute.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub minutes: Vec<Minute>,
@@ -136,6 +138,7 @@ impl Report {
         let mut all = stream::Minute::default();
         self.minutes.iter().for_each(|minute| all.add(minute));
         summary.latency_milliseconds = Latency::of(&all.latency);
+        summary.admitted_latency_milliseconds = Latency::of(&all.admitted_latency);
         if self.minutes.len() > 1 {
             let minute = |minute: &stream::Minute| Minute {
                 applied: minute.applied,
@@ -176,6 +179,8 @@ impl Summary {
             counts(&self.failed),
             self.unanswered,
         );
+        let Latency { p50, p95, p99, max } = self.admitted_latency_milliseconds;
+        let _ = write!(text, "\nin the node p50 {p50:.1} ms  p95 {p95:.1} ms  p99 {p99:.1} ms  max {max:.1} ms");
         for (number, Minute { applied, latency_milliseconds: Latency { p50, p95, p99, max } }) in
             (1..).zip(&self.minutes)
         {

@@ -28,6 +28,8 @@ pub(super) struct Minute {
     pub(super) applied: u64,
     /// Microseconds from the scheduled submission to the finality notification.
     pub(super) latency: Histogram<u64>,
+    /// The same from the notification of the admission.
+    pub(super) admitted_latency: Histogram<u64>,
 }
 
 impl Minute {
@@ -36,6 +38,7 @@ impl Minute {
         self.applied += other.applied;
         // Both have the same bounds and resolution.
         let _ = self.latency.add(&other.latency);
+        let _ = self.admitted_latency.add(&other.admitted_latency);
     }
 }
 
@@ -44,7 +47,7 @@ impl Default for Minute {
         #[allow(clippy::expect_used)]
         let latency = Histogram::new_with_max(LATENCY_MAX_MICROSECONDS, 3)
             .expect("the maximum is above 2 and three significant digits are below 5, as the histogram demands");
-        Self { applied: 0, latency }
+        Self { applied: 0, admitted_latency: latency.clone(), latency }
     }
 }
 
@@ -73,20 +76,24 @@ impl Outcome {
 
     fn take(&mut self, answer: Answer, due: &Due, start: Instant, now: Instant) {
         match answer {
-            Answer::Admitted(count) => self.admitted += count,
+            Answer::Admitted(name) => {
+                self.admitted += 1;
+                due.lock().entry(name).and_modify(|(_, admitted)| *admitted = Some(now));
+            }
             Answer::Refused(name, reason) => {
                 due.lock().remove(&name);
                 *self.rejected.entry(reason).or_default() += 1;
             }
             Answer::Final(name, failure) => {
-                let Some(due) = due.lock().remove(&name) else { return };
-                let latency = now.saturating_duration_since(start + due);
+                let Some((due, admitted)) = due.lock().remove(&name) else { return };
+                let since = |then| u64::try_from(now.saturating_duration_since(then).as_micros()).unwrap_or(u64::MAX);
                 let number = (due.as_secs() / 60) as usize;
                 if self.minutes.len() <= number {
                     self.minutes.resize_with(number + 1, Minute::default);
                 }
                 if let Some(minute) = self.minutes.get_mut(number) {
-                    minute.latency.saturating_record(u64::try_from(latency.as_micros()).unwrap_or(u64::MAX));
+                    minute.latency.saturating_record(since(start + due));
+                    minute.admitted_latency.saturating_record(since(admitted.unwrap_or(start + due)));
                     minute.applied += u64::from(failure.is_empty());
                 }
                 self.last_receipt = Some(now);
@@ -100,12 +107,15 @@ impl Outcome {
     }
 }
 
-/// The due time of each transaction that is still awaiting a response.
+/// When a transaction was due, and when it was admitted.
+type Times = (Duration, Option<Instant>);
+
+/// The transactions that are still awaiting their final response.
 #[derive(Clone, Default)]
-struct Due(Arc<Mutex<HashMap<Name, Duration>>>);
+struct Due(Arc<Mutex<HashMap<Name, Times>>>);
 
 impl Due {
-    fn lock(&self) -> MutexGuard<'_, HashMap<Name, Duration>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<Name, Times>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -169,8 +179,9 @@ async fn send(
     let mut ticks = tokio::time::interval_at(start, TICK);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
     while let Some(part) = schedule.recv().await {
-        let named =
-            |(number, scheduled): (u64, &Scheduled)| (Name::of(naming, number, &scheduled.bytes), scheduled.due);
+        let named = |(number, scheduled): (u64, &Scheduled)| {
+            (Name::of(naming, number, &scheduled.bytes), (scheduled.due, None))
+        };
         waiting.lock().extend((sent.count..).zip(&part).map(named));
         let mut rest = part.into_iter().peekable();
         while rest.peek().is_some() {
