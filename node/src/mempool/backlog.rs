@@ -4,6 +4,9 @@
 //! consensus holds. Consensus orders a validator's batches in sequence, so only a short window lets a new sender
 //! overtake the senders that fill the backlog.
 //!
+//! No share limits a load with many senders, each of which has one transaction pending. These *first* transactions
+//! cannot overtake each other, so they may exceed the window only slightly. The rest waits at its clients.
+//!
 //! All limits count a transaction by its [`weight`](bizra_transaction::weight).
 
 use std::time::{Duration, Instant};
@@ -100,6 +103,11 @@ impl Backlog {
         let size = self.fast.per_period(now) as u128 * target.as_millis() / WINDOW_PERIOD.as_millis();
         (size as usize).max(WINDOW_MIN)
     }
+
+    /// The current limit on first transactions. Those beyond the window keep it full while more are checked.
+    pub(super) fn firsts_limit(&mut self, now: Instant) -> usize {
+        self.window(now) * 5 / 4
+    }
 }
 
 /// How full the backlog is.
@@ -109,11 +117,18 @@ pub(super) struct Occupancy {
     /// The number of senders with pending transactions.
     pub(super) senders: usize,
     pub(super) limit: usize,
+    /// The pending transactions that were admitted while their sender had no other, and their limit.
+    pub(super) firsts: usize,
+    pub(super) firsts_limit: usize,
 }
 
 impl Occupancy {
     /// True if any sender may add a transaction.
     pub(super) fn is_open(&self) -> bool {
+        self.has_idle_capacity() && self.firsts < self.firsts_limit
+    }
+
+    fn has_idle_capacity(&self) -> bool {
         self.pending < self.limit.min(BACKLOG_MAX / 2)
     }
 
@@ -122,7 +137,8 @@ impl Occupancy {
     pub(super) fn has_room_for(&self, own: usize) -> bool {
         let share =
             if self.pending < BACKLOG_MAX / 2 { SENDER_SHARE_MIN.max(self.limit / self.senders.max(1)) } else { 1 };
-        self.is_open() || own < share && self.pending < BACKLOG_MAX
+        (own > 0 || self.firsts < self.firsts_limit)
+            && (self.has_idle_capacity() || own < share && self.pending < BACKLOG_MAX)
     }
 }
 
@@ -177,7 +193,8 @@ mod tests {
 
     #[test]
     fn a_full_backlog_still_has_a_share_for_every_sender() {
-        let occupancy = |pending, senders| Occupancy { pending, senders, limit: BACKLOG_MIN };
+        let occupancy =
+            |pending, senders| Occupancy { pending, senders, limit: BACKLOG_MIN, firsts: 0, firsts_limit: 1 };
         assert!(occupancy(BACKLOG_MIN - 1, 1).has_room_for(BACKLOG_MIN - 1), "one sender may use idle capacity");
         assert!(!occupancy(BACKLOG_MIN, 1).has_room_for(BACKLOG_MIN));
         assert!(occupancy(12_000, 2).has_room_for(4_095) && !occupancy(12_000, 2).has_room_for(4_096));

@@ -1,5 +1,6 @@
 //! Submissions that wait for their checks. The intake composes each round so that no request or stream can delay the
-//! others for long, and holds back the transactions of senders that have used their share of the backlog.
+//! others for long, and holds back the transactions of senders that have used their share of the backlog, and
+//! those of new senders while the node is overloaded.
 //!
 //! The sender of a waiting transaction is not authenticated yet. A forgery that names another sender therefore never
 //! counts against that sender's share; it can only move that sender's transactions to a later round.
@@ -92,8 +93,15 @@ impl Intake {
         slots_of: impl Fn(&Address) -> usize,
         now: Instant,
     ) -> Selection {
-        let mut gate =
-            Gate { occupancy, slots_of, in_round: HashMap::default(), selection: Selection::default(), weight: 0, now };
+        let mut gate = Gate {
+            occupancy,
+            slots_of,
+            in_round: HashMap::default(),
+            selection: Selection::default(),
+            weight: 0,
+            firsts: 0,
+            now,
+        };
         let mut sources: Vec<_> = self.sources.iter_mut().collect();
         sources.sort_unstable_by_key(|(_, source)| source.served);
         for (origin, source) in &mut sources {
@@ -121,8 +129,9 @@ struct Gate<F> {
     slots_of: F,
     in_round: HashMap<Address, usize>,
     selection: Selection,
-    /// The weight of the round so far.
+    /// The weight of the round so far, and of its transactions that may be their senders' first.
     weight: usize,
+    firsts: usize,
     now: Instant,
 }
 
@@ -130,12 +139,17 @@ impl<F: Fn(&Address) -> usize> Gate<F> {
     /// Moves a source's transactions to the round, in order, until the round weighs `size` or one must wait.
     fn take(&mut self, origin: Origin, source: &mut Source, size: usize) {
         let factor = if let Origin::Relay(_) = origin { RELAYED_LIMIT_FACTOR } else { 1 };
-        let before = Occupancy { limit: self.occupancy.limit * factor, ..self.occupancy };
+        let Occupancy { limit, firsts_limit, .. } = self.occupancy;
+        let before = Occupancy { limit: limit * factor, firsts_limit: firsts_limit * factor, ..self.occupancy };
         while self.weight < size
             && let Some(item) = source.items.front()
         {
             let weight = bizra_transaction::weight(&item.bytes);
-            let after = Occupancy { pending: before.pending + self.weight, ..before };
+            // Half a round gets half of the room for first transactions, however little that is.
+            let firsts = before.firsts + self.firsts * (ROUND_MAX / size);
+            let after = Occupancy { pending: before.pending + self.weight, firsts, ..before };
+            // Until the sender is known, any transaction may be its first.
+            let mut is_first = true;
             if !after.is_open()
                 && let Ok(AnyTransaction { sender, .. }) = AnyTransaction::decode_any(&item.bytes)
             {
@@ -156,10 +170,12 @@ impl<F: Fn(&Address) -> usize> Gate<F> {
                 if !after.has_room_for(slots + *in_round) {
                     return;
                 }
+                is_first = slots + *in_round == 0;
                 *in_round += weight;
             }
             self.selection.round.extend(source.items.pop_front());
             self.weight += weight;
+            self.firsts += weight * usize::from(is_first);
             source.served = self.now;
         }
     }
@@ -179,7 +195,7 @@ mod tests {
         items.iter().filter(|item| matches!(item.answer, AnswerTo::Place { request, .. } if request == wanted)).count()
     }
 
-    const IDLE: Occupancy = Occupancy { pending: 0, senders: 0, limit: 8_192 };
+    const IDLE: Occupancy = Occupancy { pending: 0, senders: 0, limit: 8_192, firsts: 0, firsts_limit: 1_280 };
 
     #[test]
     fn a_short_request_joins_the_next_round_and_only_the_largest_ones_overflow() {

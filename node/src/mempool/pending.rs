@@ -33,6 +33,8 @@ struct Pending {
     since: Instant,
     /// True while consensus or a validator holds it. Otherwise, it is queued or parked.
     in_window: bool,
+    /// True if its sender had no other pending transaction when it was admitted.
+    is_first: bool,
     /// Streams that submitted it.
     sinks: SmallVec<[EventSink; 1]>,
 }
@@ -55,6 +57,8 @@ pub(super) struct PendingSet {
     weight: usize,
     /// The weight of the entries in the window.
     in_window: usize,
+    /// The weight of the first entries.
+    firsts: usize,
     /// The last transaction that entered an empty window.
     probe: Option<TransactionId>,
     queue: FairQueue,
@@ -82,6 +86,7 @@ impl Default for PendingSet {
             entries: HashMap::default(),
             weight: 0,
             in_window: 0,
+            firsts: 0,
             probe: None,
             queue: FairQueue::default(),
             parked: HashMap::default(),
@@ -97,7 +102,8 @@ impl Default for PendingSet {
 
 impl PendingSet {
     pub(super) fn occupancy(&mut self, now: Instant) -> Occupancy {
-        Occupancy { pending: self.weight, senders: self.senders.active(), limit: self.backlog.limit(now) }
+        let (limit, firsts_limit) = (self.backlog.limit(now), self.backlog.firsts_limit(now));
+        Occupancy { pending: self.weight, senders: self.senders.active(), limit, firsts: self.firsts, firsts_limit }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -117,8 +123,13 @@ impl PendingSet {
     pub(super) fn insert(&mut self, validated: Validated, sink: Option<&EventSink>, now: Instant) {
         let Validated { id, sender, nonce, fee, weight, .. } = validated;
         let sinks = sink.cloned().into_iter().collect();
-        self.entries.insert(id, Pending { validated, since: now, in_window: true, sinks });
+        let is_first = self.senders.count(&sender) == 0;
+        self.entries.insert(id, Pending { validated, since: now, in_window: true, is_first, sinks });
         self.senders.insert(sender, nonce, id, fee, weight);
+        if self.in_window == 0 && self.queue.is_empty() {
+            self.probe = Some(id);
+        }
+        self.firsts += weight * usize::from(is_first);
         self.weight += weight;
         self.in_window += weight;
     }
@@ -136,9 +147,6 @@ impl PendingSet {
             self.set_in_window(&validated.id, false);
             self.queue.push(outgoing);
             return None;
-        }
-        if self.in_window == validated.weight {
-            self.probe = Some(validated.id);
         }
         self.queue.charge(validated.sender, validated.weight);
         Some(outgoing)
@@ -184,6 +192,7 @@ impl PendingSet {
         let pending = self.entries.remove(id)?;
         let Validated { sender, nonce, weight, .. } = pending.validated;
         self.weight -= weight;
+        self.firsts -= weight * usize::from(pending.is_first);
         self.senders.remove(&sender, nonce, nonce_used);
         if pending.in_window {
             self.in_window -= weight;

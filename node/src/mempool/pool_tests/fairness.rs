@@ -92,6 +92,36 @@ async fn a_thousand_flooding_accounts_neither_block_nor_delay_another() {
     assert!(ahead <= 4 * WINDOW_MIN, "{ahead} of 32,000 transactions were ordered first");
 }
 
+#[tokio::test]
+async fn more_senders_than_the_chain_serves_wait_at_their_clients_and_a_short_request_goes_first() {
+    let keys: Vec<_> =
+        (0..4_096_u32).map(|number| SigningKey::from(TransactionId::of(&number.to_be_bytes()).0)).collect();
+    let addresses = keys.iter().map(|key| Address(VerificationKeyBytes::from(key).into()));
+    let mut world = world_of(1_024, &addresses.chain([address(1)]).collect::<Vec<_>>(), Policy::default());
+    let terms =
+        Transfer { chain: chain(), nonce: 0, fee: 0, expiry_height: 99, recipient: address(9), amount: 0, memo: &[] };
+    let mut streams = Vec::new();
+    for keys in keys.chunks(1_024) {
+        let (mut submitter, events) = world.pool.stream(TraceId::default(), Naming::ById);
+        submitter.submit(keys.iter().map(|key| terms.sign(key).unwrap()).collect()).await.unwrap();
+        streams.push(events);
+    }
+    let limit = WINDOW_MIN * 5 / 4;
+    while pending(&world) < limit {
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(reasons(&world.pool, run(1, 0..1)).await, ["Busy"], "the chain is stalled");
+    assert_eq!(pending(&world), limit);
+
+    let (mut honest, mut events) = world.pool.stream(TraceId::default(), Naming::ById);
+    honest.submit(run(1, 0..1)).await.unwrap();
+    // This request follows the stream's transaction into the intake, and is answered without room in the backlog.
+    assert_eq!(reasons(&world.pool, run(1, 0..1)).await, ["Busy"]);
+    let first = world.batch().await;
+    world.finalize(&first[..4]);
+    assert_eq!(results(&mut events, 1).await, [Ok(())], "the room of four transactions is enough");
+}
+
 /// A slow machine lowers the rate, so it cannot fail this test.
 #[tokio::test]
 async fn rounds_filled_with_garbage_do_not_create_batches_faster_than_peers_accept_them() {
