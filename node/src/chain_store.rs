@@ -10,7 +10,7 @@ use bizra_simplex::{Block, Certificate};
 use crate::block_store::BlockStore;
 use crate::configuration::LoadedGenesis;
 use crate::event_store;
-use crate::state::{BlockOutcome, Ledger, LedgerError, LedgerMetrics, LedgerRestart};
+use crate::state::{BlockChanges, BlockOutcome, Ledger, LedgerError, LedgerMetrics, LedgerRestart};
 use crate::storage::{Database, StorageError, Writes};
 
 /// The blocks and the ledger of one database.
@@ -58,17 +58,37 @@ impl ChainStore {
         batches: &[Batch],
         finalizations: &[Certificate],
     ) -> Result<BlockOutcome, StorageError> {
-        let outcome = self.ledger.execute(block, batches, writes)?;
+        let (outcome, changes) = self.apply_unsealed(writes, block, batches, finalizations)?;
+        self.seal(changes, writes).map(|()| outcome)
+    }
+
+    /// Like [`Self::apply_block`], with the duties of [`Ledger::execute_unsealed`].
+    pub fn apply_unsealed(
+        &mut self,
+        writes: &mut Writes<'_>,
+        block: &Block,
+        batches: &[Batch],
+        finalizations: &[Certificate],
+    ) -> Result<(BlockOutcome, BlockChanges), StorageError> {
+        let (outcome, changes) = self.ledger.execute_unsealed(block, batches, writes)?;
         event_store::append(writes, &outcome)?;
         if block.boundary.is_some() {
             self.blocks.put_link(writes, &self.link(block, finalizations)?)?;
         }
-        Ok(outcome)
+        Ok((outcome, changes))
+    }
+
+    /// Passes a block's changes to the sealer on this thread.
+    pub fn seal(&mut self, changes: BlockChanges, writes: &mut Writes<'_>) -> Result<(), StorageError> {
+        self.ledger.seal(changes, writes)
     }
 
     fn link(&self, block: &Block, finalizations: &[Certificate]) -> Result<Link, StorageError> {
-        let (stored, digest) = (self.blocks.finalization(block.height)?, block.digest());
-        let finalization = finalizations.iter().find(|given| given.vote.digest == digest).cloned().or(stored);
+        let digest = block.digest();
+        let finalization = match finalizations.iter().find(|given| given.vote.digest == digest) {
+            Some(given) => Some(given.clone()),
+            None => self.blocks.finalization(block.height)?,
+        };
         let next = self.ledger.validators_of_epoch(block.epoch.next().0);
         let (Some(finalization), Some(next)) = (finalization, next) else {
             return Err(StorageError::Corrupt(format!(

@@ -38,7 +38,6 @@ pub mod connections;
 pub mod consensus;
 pub mod event_store;
 pub mod folder;
-mod generations;
 #[cfg(test)]
 mod golden;
 pub mod hexadecimal;
@@ -48,6 +47,7 @@ pub mod light;
 #[cfg(test)]
 mod link_testing;
 pub mod memo;
+mod memory;
 pub mod mempool;
 pub mod metrics;
 pub mod monitoring;

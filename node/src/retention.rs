@@ -30,7 +30,7 @@ const BLOCKS_PER_STEP: u64 = 64;
 const EPOCHS_MIN: u64 = 3;
 
 /// Minimum blocks kept. Key proofs and checkpoint recomputation look back 116 blocks, from a height that a crash may
-/// roll back by 15.
+/// roll back by 32.
 const BLOCKS_MIN: u64 = 256;
 
 /// Estimated disk space of an empty block and of a transfer. They only size a round of pruning; the measured free space

@@ -83,7 +83,7 @@ fn unsupervised_spawns(code: &str) -> Vec<String> {
 #[test]
 fn every_thread_and_task_is_supervised() {
     let modules = fs::read_dir("src").unwrap().map(|entry| entry.unwrap().path());
-    // `parallel` joins its threads before it returns, and propagates their panics.
+    // `parallel` waits for its workers before it returns, and propagates their panics.
     let modules = modules.filter(|path| !path.ends_with("supervision") && !path.ends_with("parallel.rs"));
     for path in modules.chain(["monitoring/src".into(), "cli/src/run.rs".into()]) {
         let found = unsupervised_spawns(&product_code(&path));

@@ -176,8 +176,9 @@ impl CommandLine {
     /// Runs the command. This is not `async`, because an `async` function and everything it calls is recompiled in
     /// every binary that awaits it.
     pub fn run(self) -> Result<(), CliError> {
-        // Two threads suffice: a node's heavy work runs on the consensus, verifier and admission threads.
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
+        // A node's heavy work runs on other threads.
+        let workers = (bizra_node::parallel::cores() / 4).max(2);
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(workers).enable_all().build();
         // `block_on` polls from three codegen units, and each would compile its own copy of an unboxed future.
         runtime.map_err(CliError::failed)?.block_on(self.command.run().boxed_local())
     }

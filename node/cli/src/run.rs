@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use bizra_driver::Versions;
+use bizra_driver::{Verification, Versions};
 use bizra_simplex::Version;
 use clap::Args;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -45,6 +45,10 @@ pub struct RunCommand {
     /// follows the chain if other validators activate such a version.
     #[arg(long, value_name = "VERSION", env = "BIZRA_PROTOCOL_VERSION_LIMIT")]
     pub protocol_version_limit: Option<u32>,
+    /// As a full node, verify the signatures of all transactions instead of relying on the validators' certificates.
+    /// Validators and archives always do. This takes about twice the CPU time.
+    #[arg(long, env = "BIZRA_VERIFY_TRANSACTIONS")]
+    pub verify_transactions: bool,
     /// Wait until the genesis file and valid certificates exist, instead of exiting. Requests to the monitoring port
     /// wait as well.
     #[arg(long, env = "BIZRA_WAIT_FOR_FILES")]
@@ -89,7 +93,8 @@ impl RunCommand {
         bizra_node::configuration::warn_about_ignored_settings(&config);
         let configuration = Configuration { history, traces, ..configuration };
         let versions = Versions { limit: protocol_version_limit.map(Version), ..Versions::LATEST };
-        let options = NodeOptions { versions, backup, monitoring };
+        let verification = if self.verify_transactions { Verification::Always } else { Verification::AsValidator };
+        let options = NodeOptions { versions, verification, backup, monitoring };
         Node::run(configuration, &config, options, stop).await.map_err(CliError::Stopped)
     }
 }

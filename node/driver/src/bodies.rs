@@ -37,6 +37,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     }
 
     pub(crate) fn commit(&mut self, blocks: Vec<Block>, certificate: Certificate) {
+        for block in &blocks {
+            self.keep_certified(&block.batches);
+        }
         self.data.order(&blocks);
         let data = &self.data;
         self.availability.ordered(&blocks, |digest| data.get(*digest));
@@ -116,7 +119,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             return Ok(());
         }
         self.accept_times();
-        let with = Some((self.data.version(), self.execution.applied(), self.snapshot_root()?));
+        let with = Some((self.data.version(), self.execution.sealed(), self.snapshot_root()?));
         if self.decided_with == with {
             return Ok(());
         }
@@ -145,12 +148,13 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         Ok(())
     }
 
-    /// Executes finalized blocks whose bodies are held, in order.
+    /// Hands finalized blocks whose bodies are held to the executor, in order.
     pub(crate) fn execute(&mut self) -> Result<(), DiskError> {
-        while let Some(change) = self.execution.take_ready(&mut self.data) {
-            self.turn.push_change(change);
+        self.load_bodies()?;
+        while let Some(executable) = self.execution.dispatch(&self.data) {
+            self.turn.request_execution(executable);
         }
-        self.load_bodies()
+        Ok(())
     }
 
     /// Reads the bodies of the upcoming blocks from disk, and marks the others as missing.
@@ -256,7 +260,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
     }
 
-    fn keep(&mut self, digest: Digest, batch: Batch) {
+    pub(crate) fn keep(&mut self, digest: Digest, batch: Batch) {
         let author = self.author(&batch);
         if self.data.hold(self.now, digest, batch.clone(), author) {
             self.availability.arrived(digest, &batch);
@@ -266,24 +270,5 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 self.execution.touch(block.height);
             }
         }
-    }
-
-    pub(crate) fn batch_verified(&mut self, digest: Digest, batch: Batch, valid: bool) -> Result<(), Halt> {
-        if !valid && !planted(Bug::InvalidBatchTaken) {
-            self.data.check_failed(digest);
-            if let Some(origin) = self.rosters.get(&batch.epoch).and_then(|roster| roster.node(batch.origin)) {
-                self.turn.blame(origin);
-            }
-        } else if self.awaits_execution(digest) || (batch.fits(self.core.config().epoch) && !self.is_ordered(digest)?) {
-            self.keep(digest, batch);
-        } else {
-            // The batch was ordered and executed, or expired, while it was being verified.
-            self.data.discard(digest);
-        }
-        Ok(())
-    }
-
-    fn awaits_execution(&self, digest: Digest) -> bool {
-        self.execution.block_ordering(digest).is_some()
     }
 }

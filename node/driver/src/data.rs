@@ -42,6 +42,8 @@ pub(crate) struct BatchStore {
     /// The unordered batches that were accepted beyond their origin's quota, because a proposed block lists them.
     surplus: BTreeSet<Digest>,
     checking: BTreeMap<Digest, Charge>,
+    /// The batches in `checking` that wait for a certificate instead of a verdict.
+    parked: BTreeMap<Digest, Batch>,
     invalid: BTreeSet<Digest>,
     invalid_order: VecDeque<Digest>,
     /// The missing bodies, each with the time from which it may be requested.
@@ -64,11 +66,14 @@ impl BatchStore {
         author: PublicKey,
         mut blocks: impl Iterator<Item = &'a Block>,
     ) -> bool {
-        let is_known =
-            self.held.contains_key(&digest) || self.checking.contains_key(&digest) || self.invalid.contains(&digest);
         let needs = |block: &Block| block.batches.contains(&digest) && self.bytes_of(block) <= BLOCK_BYTES_MAX;
         let fits = self.quotas.allows(Charge::of(batch)) && self.rates.allows(now, author);
-        !is_known && (fits || (self.fetches.contains_key(&digest) && blocks.any(needs)))
+        !self.knows(digest) && (fits || (self.fetches.contains_key(&digest) && blocks.any(needs)))
+    }
+
+    /// Returns true if another copy of this batch would be of no use.
+    pub(crate) fn knows(&self, digest: Digest) -> bool {
+        self.held.contains_key(&digest) || self.checking.contains_key(&digest) || self.invalid.contains(&digest)
     }
 
     /// Returns the size of a block's bodies that are held or being verified.
@@ -87,6 +92,23 @@ impl BatchStore {
             self.quotas.charge(charge);
             self.rates.charge(now, author);
         }
+    }
+
+    /// Sets aside a batch whose check has started.
+    pub(crate) fn park(&mut self, digest: Digest, batch: Batch) {
+        self.parked.insert(digest, batch);
+    }
+
+    /// Takes a parked batch. The caller holds or discards it.
+    pub(crate) fn unpark(&mut self, digest: Digest) -> Option<Batch> {
+        self.parked.remove(&digest)
+    }
+
+    /// Like [`Self::unpark`], for all parked batches, each origin's in sequence order.
+    pub(crate) fn take_parked(&mut self) -> Vec<(Digest, Batch)> {
+        let mut parked: Vec<_> = std::mem::take(&mut self.parked).into_iter().collect();
+        parked.sort_by_key(|(_, batch)| batch.sequence);
+        parked
     }
 
     /// Ends the verification of a batch that will not be held.

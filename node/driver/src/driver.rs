@@ -19,7 +19,7 @@ use crate::bodies::PendingBlock;
 use crate::catch_up::CatchUp;
 use crate::data::BatchStore;
 use crate::epochs::{self, NextEpochBuffer, Rosters};
-use crate::execution::Execution;
+use crate::execution::{Executable, Execution};
 use crate::forwarding::Forwarding;
 use crate::origin_queues::Reminder;
 use crate::pacing::Pacing;
@@ -53,6 +53,17 @@ pub struct Settings {
     pub restarts: Restarts,
     /// Whether this node may sign at all.
     pub fence: Fence,
+    /// When this node verifies the transactions in batches.
+    pub verification: Verification,
+}
+
+/// When a node verifies the transactions in other nodes' batches (D5).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verification {
+    /// While it is a validator. Otherwise it relies on the quorum that has certified a block with the batch.
+    AsValidator,
+    /// Also as a full node, unless a finalized block orders the batch before it arrives.
+    Always,
 }
 
 /// Whether the node's administrator allows it to sign. The value is fixed for the lifetime of a driver.
@@ -92,6 +103,11 @@ pub enum Input {
     Payload(Bytes),
     /// The response to [`Output::verify`].
     BatchVerified(Digest, Batch, bool),
+    /// The effects of the blocks up to this height are readable. A crash may lose them.
+    Executed(Height),
+    /// The effects and checkpoints up to this executed height are written. It is required for each checkpoint and for
+    /// the last block of each epoch, including one that a restart ends (E6).
+    Sealed(Height),
 }
 
 /// Where a message goes.
@@ -123,6 +139,8 @@ pub struct Output {
     /// Batches from other validators whose transactions must be verified. The origin's signature is already verified.
     /// Respond to each with [`Input::BatchVerified`] and the same digest.
     pub verify: Vec<Unverified>,
+    /// Finalized blocks to execute, with consecutive heights. Respond with [`Input::Executed`] and [`Input::Sealed`].
+    pub execute: Vec<Executable>,
     /// When the next [`Input::Tick`] is due.
     pub wake: Option<Millis>,
     /// Payloads that this node may no longer submit, because its key has left the validator set or the node is fenced.
@@ -208,7 +226,7 @@ pub struct Driver<D, K> {
     pub(crate) reminder: Reminder,
     leader_clock: LeaderClock,
     core_timer: Option<Millis>,
-    /// The batch store version, applied height and snapshot root with which `undecided` was last examined. It is `None`
+    /// The batch store version, sealed height and snapshot root with which `undecided` was last examined. It is `None`
     /// after a block is added.
     pub(crate) decided_with: Option<(u64, Height, Option<Digest>)>,
     pub(crate) now: Millis,
@@ -314,16 +332,16 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 Input::Holder(node, key) => self.note_holder(node, key),
                 Input::Payload(payload) => self.add_payload(payload),
                 Input::BatchVerified(digest, batch, valid) => self.batch_verified(digest, batch, valid)?,
+                Input::Executed(height) => self.execution.note_executed(height, &mut self.data),
+                Input::Sealed(height) => self.execution.note_sealed(self.now, &self.disk, height)?,
             }
         }
+        self.execution.compare(&self.disk)?;
         self.release_signing();
         loop {
             self.settle()?;
-            let (signed, executed) = self.flush()?;
-            self.execution.note_applied(&self.disk, &executed)?;
-            let entered = self.enter_next_epoch()?;
-            let may_decide = !executed.is_empty() && !self.undecided.is_empty();
-            if signed.is_empty() && !entered && !may_decide {
+            let signed = self.flush()?;
+            if !self.enter_next_epoch()? && signed.is_empty() {
                 break;
             }
             for vote in signed {
@@ -341,7 +359,6 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             self.reminder.next(),
             self.next_time_accepted(),
             self.signer.next_query(),
-            self.execution.is_ready(&self.data).then_some(self.now),
             Some(self.catch_up.next_status()),
         ]
         .into_iter()
@@ -393,12 +410,11 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     }
 
     /// S4: syncs the database and the signing record once, then releases messages and signs votes. The two syncs run in
-    /// parallel, except for finalize votes. Returns the signed votes and the executed blocks.
-    fn flush(&mut self) -> Result<(Vec<SignedVote>, Vec<Block>), Halt> {
+    /// parallel, except for finalize votes. Returns the signed votes.
+    fn flush(&mut self) -> Result<Vec<SignedVote>, Halt> {
         let votes = self.turn.take_votes();
         let signing = self.signer.reserve(&votes, &self.core)?;
         let needs_durable_data = self.turn.votes_need_sync(&votes);
-        let executed: Vec<Block> = self.turn.executed_blocks().cloned().collect();
         let mut changes = self.turn.take_changes();
         // S5: other validators' votes wait for the next write, and force one only when the status is due.
         let votes_due = self.signer.has_unwritten_votes() && self.catch_up.next_status() <= self.now;
@@ -419,7 +435,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             self.turn.note_written(sync);
         }
         self.turn.release_messages();
-        let Some(me) = self.core.config().me else { return Ok((Vec::new(), executed)) };
+        let Some(me) = self.core.config().me else { return Ok(Vec::new()) };
         let signed = votes
             .into_iter()
             .map(|vote| {
@@ -427,7 +443,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 SignedVote { vote, signer: me, signature }
             })
             .collect();
-        Ok((signed, executed))
+        Ok(signed)
     }
 
     fn write(&mut self, changes: Vec<Change>, signing: Vec<BlockWrite>, sync: bool) -> Result<(), DiskError> {
@@ -475,6 +491,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             Effect::Sign(vote) => self.turn.push_vote(vote),
             Effect::Persist(record) => {
                 self.note_nullification(&record);
+                self.keep_notarized(&record);
                 self.turn.persist(record);
             }
             Effect::Broadcast(Message::Certificate(certificate)) => {
@@ -489,15 +506,17 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             // D3, D4, H1, E1, V7.
             Effect::Build { view, parent, ancestors } => {
                 let batches = self.select(view, &ancestors);
-                let named = self.core.block(parent).map(|block| block.checkpoint.height).unwrap_or_default();
+                let (height, named, parent_time) = self.core.block(parent).map_or_else(Default::default, |parent| {
+                    (parent.height, parent.checkpoint.height, parent.time_milliseconds)
+                });
                 let next = Height(named.0.saturating_add(CHECKPOINT_INTERVAL));
                 let boundary = self.boundary()?;
                 // Until the snapshot is complete, blocks repeat their parent's checkpoint.
                 let waits = boundary.is_none() && next >= self.core.config().cutoff;
+                let waits = waits || self.execution.is_too_recent(self.now, next, height);
                 let checkpoint =
                     if waits { None } else { self.execution.checkpoint_at(&self.disk, next)? }.unwrap_or_default();
                 let equivocations = self.reportable(&ancestors)?;
-                let parent_time = self.core.block(parent).map_or(0, |parent| parent.time_milliseconds);
                 let turn = (self.core.config().epoch, view);
                 let time_milliseconds = self.leader_clock.propose(self.now, self.wall_milliseconds, turn, parent_time);
                 self.turn.push_event(Event::Built {
@@ -587,6 +606,11 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.execution.executed()
     }
 
+    /// Returns true while the driver waits for [`Input::Executed`] or for a checkpoint's [`Input::Sealed`].
+    pub fn is_executing(&self) -> bool {
+        self.execution.is_in_progress()
+    }
+
     /// Returns the recently reported height and the power of the other validators.
     pub fn validator_reports(&self) -> Vec<(Height, u64)> {
         self.with_power(self.catch_up.heights(self.now))
@@ -669,6 +693,7 @@ mod tests {
             nodes: BTreeMap::new(),
             restarts,
             fence: Fence::Open,
+            verification: Verification::AsValidator,
         };
         for (epoch, domain) in [(2, genesis_hash), (4, genesis_hash), (5, Digest([7; 32])), (6, Digest([7; 32]))] {
             let vote = Vote { epoch: Epoch(epoch), view: View(1), kind: VoteKind::Nullify, digest: Digest::default() };

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bizra_chain::{Batch, validators_hash};
 use bizra_simplex::block::{CHECKPOINT_INTERVAL, CHECKPOINT_LAG_MAX, EQUIVOCATION_EPOCHS};
 use bizra_simplex::planted::{Bug, planted};
-use bizra_simplex::types::{Digest, Epoch};
+use bizra_simplex::types::{Digest, Epoch, Height};
 use bizra_simplex::{Anchor, Block, Boundary, Certificate, Config, Message, Protocol, Record, State};
 
 use crate::availability::Availability;
@@ -170,7 +170,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// Returns this epoch's boundary, once the next validators and the previous snapshot are known (E1).
     pub(crate) fn boundary(&self) -> Result<Option<Boundary>, DiskError> {
         let next = self.core.config().epoch.next();
-        if self.execution.applied() < self.core.config().cutoff {
+        if self.execution.sealed() < self.core.config().cutoff {
             return Ok(None);
         }
         let next_set = self.disk.validators(next)?.zip(self.disk.version(next)?).zip(self.snapshot_root()?);
@@ -181,22 +181,28 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }))
     }
 
-    /// Returns true while ordering is paused because the epoch waits for the snapshot that its last block needs (H1,
-    /// E1). Blocks are then proposed at the heartbeat interval. At full speed they would pass one cut-off after
-    /// another.
+    /// Returns true while ordering is paused, because the next checkpoint is not sealed or the epoch waits for the
+    /// snapshot that its last block needs (H1, E1). Blocks are then proposed at the heartbeat interval. At full speed
+    /// they would pass one cut-off after another.
     pub(crate) fn is_paused(&self, best_chain: &[Block]) -> Result<bool, DiskError> {
         let tip = best_chain.last().unwrap_or(&self.core.anchor().block);
-        let named = tip.checkpoint.height;
-        let orders = tip.height.0.saturating_sub(named.0) < CHECKPOINT_LAG_MAX;
-        Ok(!orders
-            && named.0.saturating_add(CHECKPOINT_INTERVAL) >= self.core.config().cutoff.0
-            && self.boundary()?.is_none()
-            && !planted(Bug::PauseForgotten))
+        let named = tip.checkpoint.height.0;
+        if tip.height.0.saturating_sub(named) < CHECKPOINT_LAG_MAX {
+            return Ok(false);
+        }
+        let next = Height(named.saturating_add(CHECKPOINT_INTERVAL));
+        Ok(if next < self.core.config().cutoff {
+            self.execution.sealed() < next && !planted(Bug::LagNotPaused)
+        } else {
+            self.boundary()?.is_none() && !planted(Bug::PauseForgotten)
+        })
     }
 
     /// Returns whether a header matches the local execution, or `None` until execution has progressed far enough.
     pub(crate) fn check_header(&self, block: &Block) -> Result<Option<bool>, DiskError> {
-        let Some(own) = self.execution.checkpoint_at(&self.disk, block.checkpoint.height)? else { return Ok(None) };
+        let Some(own) = self.execution.checkpoint_at(&self.disk, block.checkpoint.height)? else {
+            return Ok(planted(Bug::VoteBeforeSeal).then_some(true));
+        };
         if planted(Bug::StateNotCompared) {
             return Ok(Some(true));
         }
@@ -206,10 +212,11 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         Ok(self.boundary()?.map(|own| Some(own) == block.boundary))
     }
 
-    /// E2: enters the next epoch once this epoch's last block is final and the next validators are known. Returns false
-    /// if that is not yet the case.
+    /// E2: enters the next epoch once the effects of this epoch's last block are written. A node that restarts needs
+    /// them to find the validators of the later blocks. Returns false if that is not yet the case.
     pub(crate) fn enter_next_epoch(&mut self) -> Result<bool, Halt> {
-        if !self.core.is_over() {
+        let is_written = self.execution.sealed() >= self.core.anchor().height() || planted(Bug::EpochBeforeSeal);
+        if !self.core.is_over() || !is_written {
             return Ok(false);
         }
         let (ended, block) = (self.core.config().epoch, self.core.anchor().block.clone());
@@ -240,6 +247,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.forget_old_evidence();
         self.availability = Availability::default();
         self.drop_expired_batches(next);
+        self.review_parked();
         self.push_own_batches();
         // The following blocks can be verified now.
         self.catch_up.expedite_range(self.now);

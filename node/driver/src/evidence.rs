@@ -89,15 +89,18 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     }
 
     /// Returns true if a finalized block of the current epoch reports this key, or the ledger has punished it. The
-    /// state covers the executed blocks. Later blocks are searched directly, including those of this turn and, if
-    /// `any_epoch` is set, those of the previous epoch.
+    /// state covers the executed blocks. Later blocks are searched directly, including those that the executor has
+    /// received and, if `any_epoch` is set, those of the previous epoch.
     fn is_reported(&self, key: PublicKey, any_epoch: bool) -> Result<bool, DiskError> {
         let epoch = self.core.config().epoch;
         let of_key = |report: &ConflictingVotes| self.contradicting_key(report) == Some(key);
         let reports = |block: &Block| (any_epoch || block.epoch == epoch) && block.equivocations.iter().any(of_key);
-        Ok(self.execution.queue().iter().any(reports)
-            || self.turn.executed_blocks().any(reports)
-            || self.disk.is_reported(key, epoch)?)
+        let is_queued = if planted(Bug::ReportInFlightIgnored) {
+            self.execution.undispatched().any(reports)
+        } else {
+            self.execution.queue().iter().any(reports)
+        };
+        Ok(is_queued || self.disk.is_reported(key, epoch)?)
     }
 
     /// Drops from memory the evidence that is too old to report. It remains on disk.

@@ -1,38 +1,61 @@
-//! Tracks finalized blocks from the execution queue to their committed state, and compares that state with the
-//! checkpoints in finalized headers (H1).
+//! Tracks finalized blocks through the executor and the sealer, and compares the sealed state with the checkpoints in
+//! finalized headers (H1).
 //!
-//! The heights satisfy `checkpoint.height <= applied <= executed`, and the queue starts at the block after `executed`.
+//! The heights satisfy `checkpoint.height <= sealed <= executed <= dispatched`. The queue starts at the block after
+//! `executed`, so it includes the blocks that the executor is working on.
 
 use std::collections::{BTreeSet, VecDeque};
 
+use bizra_chain::Batch;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
-use bizra_simplex::types::{Digest, Height};
+use bizra_simplex::planted::{Bug, planted};
+use bizra_simplex::types::{Digest, Height, Millis};
 use bizra_simplex::{Block, Checkpoint};
 
 use crate::data::BatchStore;
 use crate::driver::Halt;
-use crate::ports::{Change, Disk, DiskError};
+use crate::ports::{Disk, DiskError};
+
+/// The most blocks that the executor gets beyond the last sealed checkpoint. Their effects wait in memory.
+pub const UNSEALED_BLOCKS_MAX: u64 = 2 * CHECKPOINT_INTERVAL;
+
+/// A leader names a checkpoint this many milliseconds after sealing it, so that followers have sealed it too and can
+/// vote at once. A fast chain names it after [`NAMING_BLOCKS`], which leaves most of the allowed lag unused.
+const NAMING_DELAY: u64 = 250;
+const NAMING_BLOCKS: u64 = CHECKPOINT_INTERVAL / 2;
 
 /// The number of queued blocks whose bodies are requested and kept in memory. The bodies of later blocks wait on disk.
 /// In memory they would fill their origins' quotas, and new batches would be dropped and have to be fetched.
 const UPCOMING_BLOCKS: usize = 64;
 
+/// A finalized block with its bodies, in the block's order.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Executable {
+    /// The block.
+    pub block: Block,
+    /// Its bodies.
+    pub batches: Vec<Batch>,
+}
+
 /// The progress of execution.
 pub(crate) struct Execution {
-    /// Finalized blocks that wait for their bodies or for the execution of earlier blocks.
+    /// Finalized blocks that are not executed yet.
     queue: VecDeque<Block>,
     /// The height up to which the bodies of queued blocks are in memory or known to be missing.
     loaded: Height,
     /// The queued blocks that have gained bodies in memory in this turn.
     touched: BTreeSet<Height>,
-    /// The height of the last block that was submitted for execution.
+    /// The height of the last block that the executor has received.
+    dispatched: Height,
+    /// The height up to which the effects of execution are readable.
     executed: Height,
-    /// The height up to which the effects of execution are committed and readable.
-    applied: Height,
-    /// The newest checkpoint at or below `applied`.
+    /// The height up to which they are written.
+    sealed: Height,
+    /// The newest checkpoint at or below `sealed`, and the time from which a leader names it.
     checkpoint: Checkpoint,
-    /// The checkpoint of the finalized header that was compared last.
-    compared: Checkpoint,
+    named_from: Millis,
+    /// The checkpoints of executed headers that wait for this node's own, in ascending order.
+    uncompared: VecDeque<Checkpoint>,
 }
 
 impl Execution {
@@ -55,14 +78,22 @@ impl Execution {
             Height(0) => Checkpoint::default(),
             newest => disk.checkpoint(newest)?.unwrap_or_default(),
         };
+        // The previous process may have ended before it had compared these.
+        let mut uncompared = Vec::new();
+        for height in executed.0.saturating_sub(UNSEALED_BLOCKS_MAX) + 1..=executed.0 {
+            uncompared.extend(disk.finalized_block(Height(height))?.map(|block| block.checkpoint));
+        }
+        uncompared.dedup();
         Ok(Self {
             queue,
             loaded: executed,
             touched: BTreeSet::new(),
+            dispatched: executed,
             executed,
-            applied: executed,
+            sealed: executed,
             checkpoint,
-            compared: Checkpoint::default(),
+            named_from: Millis(0),
+            uncompared: uncompared.into(),
         })
     }
 
@@ -70,8 +101,18 @@ impl Execution {
         self.executed
     }
 
-    pub(crate) fn applied(&self) -> Height {
-        self.applied
+    pub(crate) fn sealed(&self) -> Height {
+        self.sealed
+    }
+
+    /// Returns true while the executor or the sealer owes a response.
+    pub(crate) fn is_in_progress(&self) -> bool {
+        self.dispatched > self.executed || checkpoint_height(self.executed) > self.sealed
+    }
+
+    /// Returns the blocks that the executor has not received.
+    pub(crate) fn undispatched(&self) -> impl Iterator<Item = &Block> {
+        self.queue.iter().skip((self.dispatched.0 - self.executed.0) as usize)
     }
 
     pub(crate) fn queue(&self) -> &VecDeque<Block> {
@@ -119,50 +160,63 @@ impl Execution {
         }
     }
 
-    /// Returns true if the next block can be executed.
-    pub(crate) fn is_ready(&self, data: &BatchStore) -> bool {
-        self.queue.front().is_some_and(|block| block.batches.iter().all(|digest| data.get(*digest).is_some()))
-    }
-
     /// Returns the queued block that orders a batch.
     pub(crate) fn block_ordering(&self, batch: Digest) -> Option<&Block> {
         self.queue.iter().find(|block| block.batches.contains(&batch))
     }
 
-    /// Dequeues the next block if all its bodies are held, releases them, and returns the change that executes it.
-    pub(crate) fn take_ready(&mut self, data: &mut BatchStore) -> Option<Change> {
-        let bodies = data.bodies(self.queue.front()?)?;
-        let block = self.queue.pop_front()?;
-        data.release(&block);
-        self.executed = block.height;
-        Some(Change::Execute(block, bodies))
+    /// Returns the next block for the executor, if all its bodies are held and the sealer is not too far behind. The
+    /// bodies count toward their origins' quotas until the block is executed.
+    pub(crate) fn dispatch(&mut self, data: &BatchStore) -> Option<Executable> {
+        let limit = checkpoint_height(self.sealed).0 + UNSEALED_BLOCKS_MAX;
+        let block = self.undispatched().next().filter(|next| next.height.0 <= limit || planted(Bug::SealerOutrun))?;
+        let executable = Executable { batches: data.bodies(block)?, block: block.clone() };
+        self.dispatched = executable.block.height;
+        Some(executable)
     }
 
-    /// Returns the locally computed checkpoint at a height, or `None` while that height is not committed (H1).
+    /// Records that the blocks up to `height` are executed, and releases their bodies.
+    pub(crate) fn note_executed(&mut self, height: Height, data: &mut BatchStore) {
+        let height = height.min(self.dispatched);
+        while let Some(block) = self.queue.pop_front_if(|block| block.height <= height) {
+            data.release(&block);
+            self.executed = block.height;
+            if self.uncompared.back() != Some(&block.checkpoint) {
+                self.uncompared.push_back(block.checkpoint);
+            }
+        }
+    }
+
+    /// Records that the effects up to `height`, which is executed, are written.
+    pub(crate) fn note_sealed(&mut self, now: Millis, disk: &impl Disk, height: Height) -> Result<(), DiskError> {
+        self.sealed = self.sealed.max(height.min(self.executed));
+        let newest = checkpoint_height(self.sealed);
+        if newest > self.checkpoint.height {
+            let missing = || DiskError::Corrupt(format!("the checkpoint of executed block {newest} is missing"));
+            self.checkpoint = disk.checkpoint(newest)?.ok_or_else(missing)?;
+            self.named_from = now.plus(NAMING_DELAY);
+        }
+        Ok(())
+    }
+
+    /// Returns the locally computed checkpoint at a height, or `None` while that height is not sealed (H1).
     pub(crate) fn checkpoint_at(&self, disk: &impl Disk, height: Height) -> Result<Option<Checkpoint>, DiskError> {
         if height == self.checkpoint.height {
             return Ok(Some(self.checkpoint));
         }
-        if height > self.applied { Ok(None) } else { disk.checkpoint(height) }
+        if height > self.sealed { Ok(None) } else { disk.checkpoint(height) }
     }
 
-    /// Records that the `executed` blocks are committed, and compares the checkpoints in their headers with the local
-    /// ones. A difference means that this node computes a different state than a quorum, so it cannot be trusted.
-    pub(crate) fn note_applied(&mut self, disk: &impl Disk, executed: &[Block]) -> Result<(), Halt> {
-        let Some(last) = executed.last() else { return Ok(()) };
-        self.applied = last.height;
-        let newest = checkpoint_height(last.height);
-        if newest > self.checkpoint.height {
-            let checkpoint = disk.checkpoint(newest)?;
-            self.checkpoint = checkpoint
-                .ok_or_else(|| DiskError::Corrupt(format!("the checkpoint of executed block {newest} is missing")))?;
-        }
-        for block in executed {
-            let named = block.checkpoint;
-            if named == self.compared {
-                continue;
-            }
-            self.compared = named;
+    /// Returns true if a child of the block at height `parent` should not name this checkpoint yet.
+    pub(crate) fn is_too_recent(&self, now: Millis, checkpoint: Height, parent: Height) -> bool {
+        now < self.named_from && parent.0 < checkpoint.0.saturating_add(NAMING_BLOCKS)
+    }
+
+    /// Compares the sealed checkpoints with those in executed headers. A difference means that this node computes a
+    /// different state than a quorum, so it cannot be trusted.
+    pub(crate) fn compare(&mut self, disk: &impl Disk) -> Result<(), Halt> {
+        let sealed = if planted(Bug::UnsealedCompared) { self.executed } else { self.sealed };
+        while let Some(named) = self.uncompared.pop_front_if(|named| named.height <= sealed) {
             if self.checkpoint_at(disk, named.height)?.is_some_and(|own| own != named) {
                 return Err(Halt::Diverged(named.height));
             }

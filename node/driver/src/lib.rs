@@ -10,7 +10,7 @@
 //! | `signer` | The signing record, the startup lock and the highest vote of each key |
 //! | `catch_up` | The heights of peers and the schedule of range requests |
 //! | `requests`, [`scheduler`], `window`, `pushes` | The requests in flight for bodies and ranges |
-//! | `execution` | The queue of finalized blocks and the executed checkpoints |
+//! | `execution` | The queue of finalized blocks, and the progress of the executor and the sealer |
 //! | `pacing` | The load that was last reported to the core |
 //! | `data` | The bodies of batches that are not executed yet |
 //!
@@ -48,16 +48,17 @@
 //!   from each origin in turn, so that no origin waits behind another. Each origin has a quota of batches and bytes
 //!   (`quotas`). A batch beyond it is accepted only for a block that lists it, and is dropped with that block.
 //!   A batch beyond its author's rate (`batch_rates`) is also accepted only for a block that lists it.
-//! * **D5** The handler of [`Output::verify`] checks transaction signatures, once for each batch.
+//! * **D5** (`verification`) The handler of [`Output::verify`] checks transaction signatures, once for each batch. A
+//!   full node may rely on a certificate instead ([`Verification`]).
 //! * **D6** (`selection`) A leader divides its block among the origins in equal shares.
 //!
 //! ## Headers, epochs and versions
 //! * **H1**, **E1** (`epochs`, `execution`) Before a vote, the header's state, next validators, next version and
-//!   snapshot are compared with the locally committed results. A finalized header that differs stops the node
-//!   ([`Halt::Diverged`]).
+//!   snapshot are compared with the locally sealed results. A finalized header that differs stops the node
+//!   ([`Halt::Diverged`]). A block reaches [`Output::execute`] only after it and its bodies are synced.
 //! * **H4** (`block_time`) The vote for a block from the future waits for its time or its notarization. A leader whose
 //!   time was not reached falls back to the parent's.
-//! * **E2** The next epoch starts once the boundary is final and the next validators are known.
+//! * **E2** The next epoch starts once the boundary is final and its effects are written.
 //! * **E6** (`epochs`) A restart ends its epoch at the block that the owners chose, once that block is executed and
 //!   the node has checked the restart against its state ([`Disk::validators`]). Later votes use a new domain.
 //! * **P3** The node does not enter an epoch whose version is above [`Versions::supported`]
@@ -81,6 +82,7 @@
 //! | [`UNORDERED_BYTES_PER_ORIGIN_MAX`] | A flood of batches that uses other origins' memory and verification time |
 //! | [`UNORDERED_BATCHES_PER_ORIGIN_MAX`], `LISTED_PER_ORIGIN_MAX` | The same with tiny batches |
 //! | [`BLOCK_BYTES_MAX`] | A block that takes longer than a view to fetch and execute |
+//! | [`UNSEALED_BLOCKS_MAX`] | Effects that pile up in memory while the sealer is slow |
 //! | `INVALID_MAX` remembered digests | Verifying the same invalid batch for every message |
 //! | One window of requests for each block | A block of unknown batches that makes followers flood a peer |
 //! | `HELD_MAX`, `COUNTED_MAX`, `DOUBTED_MAX` (D4) | Unsolicited responses and unbounded requests |
@@ -116,13 +118,17 @@ mod signer;
 pub mod signing_record;
 mod startup;
 mod turn;
+mod verification;
 mod versions;
 mod window;
 pub mod wire;
 
 pub use batch_rates::BATCH_INTERVAL_MILLISECONDS;
 pub use data::BLOCK_BYTES_MAX;
-pub use driver::{Destination, Driver, Fence, Halt, Input, NodeIndex, Output, Settings, Signing, Unverified};
+pub use driver::{
+    Destination, Driver, Fence, Halt, Input, NodeIndex, Output, Settings, Signing, Unverified, Verification,
+};
+pub use execution::{Executable, UNSEALED_BLOCKS_MAX};
 pub use ports::{Change, Disk, DiskError, Keys, Recovered};
 pub use quotas::{UNORDERED_BATCHES_PER_ORIGIN_MAX, UNORDERED_BYTES_PER_ORIGIN_MAX};
 pub use startup::stamp;

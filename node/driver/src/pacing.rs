@@ -19,7 +19,7 @@ pub(crate) struct Pacing {
     pace: Pace,
     /// The last view whose leader was notified of the work.
     notified: Option<(Epoch, View)>,
-    /// Nothing may be ordered until a snapshot is complete.
+    /// Nothing may be ordered until a checkpoint is sealed or a snapshot is complete.
     paused: bool,
     /// The version of the batch store and the tip from which `work` was computed.
     computed_from: Option<(u64, BestTip)>,

@@ -6,7 +6,7 @@ use bizra_simplex::types::{Digest, Height, View};
 use bizra_simplex::{Certificate, Event, Message, SignedVote};
 
 use crate::availability::HELD_MAX;
-use crate::driver::{Destination, Driver, Halt, NodeIndex, Unverified};
+use crate::driver::{Destination, Driver, Halt, NodeIndex};
 use crate::ports::{Disk, Keys};
 use crate::startup::LockOutcome;
 use crate::wire::PeerMessage;
@@ -45,9 +45,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.note_batch(from, digest, &batch)?;
         // If a finalized block orders the batch, a quorum has verified these exact bytes.
         if !self.keep_ordered(digest, &batch)? && batch.fits(self.core.config().epoch) && !self.is_ordered(digest)? {
-            let protocol = self.protocol_of(&batch);
             self.data.start_check(self.now, digest, &batch, origin);
-            self.turn.request_verification(Unverified { digest, batch, protocol });
+            self.verify_or_park(digest, batch);
         }
         Ok(())
     }
@@ -131,7 +130,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
 
     /// Requests batches that a peer is about to order. It serves them, so they are requested once, only from it, and
     /// with a rate limit. During a catch-up, hints are outdated or name batches that are on their way.
-    fn request_hinted(&mut self, from: NodeIndex, lacking: Vec<Digest>) {
+    fn request_hinted(&mut self, from: NodeIndex, mut lacking: Vec<Digest>) {
+        lacking.retain(|digest| !self.data.knows(*digest));
         let is_behind = self.execution.is_behind() || self.reported_height(from).0 > self.executed().0 + STATUS_GAP;
         if is_behind || self.catch_up.is_delayed(self.now, from) || self.requests.pushes.may_have_backlog(self.now) {
             return;

@@ -33,8 +33,6 @@ pub enum Change {
     /// These blocks, in ascending order, are final, and the certificate finalizes the last one. Records up to its view
     /// are obsolete, and the blocks' batches now count as ordered.
     Finalize(Vec<Block>, Certificate),
-    /// Execute a finalized block with its bodies, in the block's order. Heights are consecutive.
-    Execute(Block, Vec<Batch>),
     /// Delete unordered batches that no block may order any more.
     Forget(Vec<Digest>),
     /// Two conflicting votes of this key (V6). They are stored permanently, once for each key and epoch.
@@ -54,7 +52,7 @@ pub struct Recovered {
     pub records: Vec<Record>,
     /// Verified batches that no finalized block orders.
     pub batches: Vec<Batch>,
-    /// Height up to which blocks are executed; at most the anchor's.
+    /// Height up to which the effects of blocks are written; at most the anchor's.
     pub executed: Height,
     /// Highest vote seen of each key.
     pub highest_votes: Vec<(PublicKey, SignedVote)>,
@@ -62,7 +60,7 @@ pub struct Recovered {
     pub evidence: Vec<(PublicKey, ConflictingVotes)>,
 }
 
-/// Database and signing record.
+/// Database and signing record. The queries about the ledger may be ahead of what the executor has reported.
 pub trait Disk {
     /// Reads the state that was stored when the node started.
     fn recover(&mut self) -> Result<Recovered, DiskError>;
@@ -70,10 +68,6 @@ pub trait Disk {
     /// Applies the changes atomically. With `sync`, returns only when they and all earlier changes are durable. The
     /// `signing` blocks are also written and synced, in parallel if possible. Syncing data that is already durable
     /// costs nothing.
-    ///
-    /// The results of executed blocks become readable only through this call. They need to be durable only up to the
-    /// last checkpoint and up to the last block before a restart (E6), because a starting node executes again from
-    /// [`Recovered::executed`].
     fn commit(&mut self, changes: Vec<Change>, signing: Vec<BlockWrite>, sync: bool) -> Result<(), DiskError>;
 
     /// A finalized block.
@@ -92,11 +86,11 @@ pub trait Disk {
     fn is_ordered(&self, batch: Digest) -> Result<bool, DiskError>;
 
     /// The checkpoint at an executed height divisible by [`bizra_simplex::block::CHECKPOINT_INTERVAL`]; `None` if that
-    /// is not executed and committed, or pruned.
+    /// is not sealed, or pruned.
     fn checkpoint(&self, height: Height) -> Result<Option<Checkpoint>, DiskError>;
 
     /// Returns the validators of an epoch. For epoch 0 they come from the genesis. Otherwise they come from the state
-    /// at the previous epoch's cut-off height (E1), and are `None` until that height is executed and committed. For the
+    /// at the previous epoch's cut-off height (E1), and are `None` until that height is executed. For the
     /// first epoch after a restart, they come from the restart document (E6), once its block is executed and the
     /// document's claims about it are verified.
     fn validators(&self, epoch: Epoch) -> Result<Option<Vec<Member>>, DiskError>;
@@ -109,7 +103,7 @@ pub trait Disk {
     /// state at the previous epoch's cut-off height. It is `None` whenever [`Disk::validators`] is.
     fn version(&self, epoch: Epoch) -> Result<Option<Version>, DiskError>;
 
-    /// Returns true if, according to the committed state, a block of this epoch must not report this key (V7), because
+    /// Returns true if, according to the executed state, a block of this epoch must not report this key (V7), because
     /// the key was punished or was already reported in this epoch.
     fn is_reported(&self, key: PublicKey, epoch: Epoch) -> Result<bool, DiskError>;
 }

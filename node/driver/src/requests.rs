@@ -80,7 +80,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     pub(crate) fn request_bodies(&mut self) -> Option<Millis> {
         let now = self.now;
         let (anchor, is_behind) = (&self.core.anchor().block, self.execution.is_behind());
-        self.requests.pushes.update(now, self.execution.queue().front().unwrap_or(anchor), is_behind);
+        self.requests.pushes.update(now, self.execution.undispatched().next().unwrap_or(anchor), is_behind);
         if !self.data.is_fetching() {
             return None;
         }

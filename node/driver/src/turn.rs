@@ -11,6 +11,7 @@ use bizra_simplex::{Block, Certificate, Event, Message, Record, SignedVote, Toke
 use bytes::Bytes;
 
 use crate::driver::{Destination, NodeIndex, Output, Unverified};
+use crate::execution::Executable;
 use crate::ports::Change;
 use crate::signing_record::VOTES_PER_SLOT_MAX;
 use crate::wire::PeerMessage;
@@ -115,12 +116,11 @@ impl Turn {
         })
     }
 
-    /// Returns the blocks whose execution is queued but not written yet.
-    pub(crate) fn executed_blocks(&self) -> impl Iterator<Item = &Block> {
-        self.changes.iter().filter_map(|change| match change {
-            Change::Execute(block, _) => Some(block),
-            _ => None,
-        })
+    /// Queues a block for the executor and forces a sync. Clients learn of its effects, so the block and its bodies
+    /// must be durable first.
+    pub(crate) fn request_execution(&mut self, executable: Executable) {
+        self.output.execute.push(executable);
+        self.must_sync |= !planted(Bug::ExecutedBeforeSync);
     }
 
     /// Queues a vote, which is reserved, synced and signed at the end of the turn (S2).

@@ -66,6 +66,24 @@ bugs! {
     EnvelopeBlamed = "envelope_blamed",
     /// H1: empty blocks are proposed at full speed while the epoch waits for a snapshot.
     PauseForgotten = "pause_forgotten",
+    /// H1: empty blocks are proposed at full speed while the next checkpoint is not sealed.
+    LagNotPaused = "lag_not_paused",
+    /// H1: a validator votes for a checkpoint that it has not sealed.
+    VoteBeforeSeal = "vote_before_seal",
+    /// H1: a finalized header counts as compared although its checkpoint is not sealed.
+    UnsealedCompared = "unsealed_compared",
+    /// E2: an epoch starts before the effects of the previous one are written.
+    EpochBeforeSeal = "epoch_before_seal",
+    /// R4: the executor gets any number of blocks beyond the last sealed checkpoint.
+    SealerOutrun = "sealer_outrun",
+    /// S2: a block is executed before its bodies are synced.
+    ExecutedBeforeSync = "executed_before_sync",
+    /// V7: the reports of the blocks that the executor is working on are overlooked.
+    ReportInFlightIgnored = "report_in_flight_ignored",
+    /// D5: a full node stores a batch that it has not verified and that no quorum has certified.
+    ParkedBatchStored = "parked_batch_stored",
+    /// D5: a full node that becomes a validator does not verify its parked batches.
+    ParkedBatchPromoted = "parked_batch_promoted",
     /// H4: header time may run backward.
     TimeNotMonotone = "time_not_monotone",
     /// H4: header time may be hours ahead.

@@ -8,14 +8,14 @@ use std::sync::Arc;
 
 use bizra_chain::{Batch, Member, PublicKey};
 use bizra_driver::signing_record::{BLOCK_BYTES, BlockWrite};
-use bizra_driver::{Change, Disk, DiskError, Recovered};
+use bizra_driver::{Change, Disk, DiskError, Executable, Recovered};
 use bizra_simplex::types::{Digest, Epoch, Height};
 use bizra_simplex::{Block, Certificate, Checkpoint, Version};
 
 use crate::faults::{Fault, Faults};
 use crate::ledger::Ledger;
 use crate::random::Random;
-use crate::store::{Store, Written};
+use crate::store::{Effects, Store, Written};
 
 /// One commit whose sync is not known to have finished.
 #[derive(Debug)]
@@ -42,6 +42,8 @@ struct Inner {
     /// An old copy of the volume, and the real volume while the copy replaces it.
     copy: Option<Store>,
     aside: Option<Store>,
+    /// The height of a checkpoint whose receipts root is wrong.
+    divergence: Option<Height>,
 }
 
 /// The ways in which an operation can fail.
@@ -78,6 +80,7 @@ impl SimulatedDisk {
             syncs: 0,
             copy: None,
             aside: None,
+            divergence: None,
         })))
     }
 
@@ -152,21 +155,33 @@ impl SimulatedDisk {
                 break;
             }
         }
-        inner.live = inner.durable.clone();
+        inner.reload();
     }
 
-    /// Discards the effects of the blocks since the last checkpoint, as when a process exits. Returns false if there
-    /// are none.
-    pub(crate) fn lose_effects(&self) -> bool {
-        let inner = &mut *self.0.borrow_mut();
-        let executed = inner.live.tip().2;
-        inner.live.apply(&Written::EffectsLost);
-        if inner.journal.is_empty() {
-            inner.durable.apply(&Written::EffectsLost);
-        } else {
-            inner.journal.push(Commit { changes: vec![Written::EffectsLost], signing: Vec::new(), sync: false });
-        }
-        inner.live.tip().2 < executed
+    /// Executes the next block in memory. Returns the effects if they must be written.
+    pub(crate) fn execute(&self, executable: &Executable) -> Option<Rc<Effects>> {
+        self.0.borrow_mut().live.execute(executable)
+    }
+
+    /// Writes effects without a sync.
+    pub(crate) fn seal(&self, effects: Rc<Effects>) {
+        let (inner, change) = (&mut *self.0.borrow_mut(), Written::Effects(effects));
+        inner.live.apply(&change);
+        inner.journal.push(Commit { changes: vec![change], signing: Vec::new(), sync: false });
+    }
+
+    /// Discards the unwritten effects, as when a process exits.
+    pub(crate) fn lose_effects(&self) {
+        self.0.borrow_mut().live.lose_effects();
+    }
+
+    /// Makes the checkpoint at this height differ from every other node's, or none.
+    pub(crate) fn set_divergence(&self, height: Option<Height>) {
+        self.0.borrow_mut().divergence = height;
+    }
+
+    pub(crate) fn divergence(&self) -> Option<Height> {
+        self.0.borrow().divergence
     }
 
     /// Corrupts one copy of a slot. The other copy must be sufficient.
@@ -184,7 +199,7 @@ impl SimulatedDisk {
             && inner.durable.signing.get(&index) == inner.durable.signing.get(&other);
         if let Some(block) = inner.durable.signing.get_mut(&index).filter(|_| sound) {
             Arc::make_mut(block)[random.index(BLOCK_BYTES)] ^= 1 << random.below(8);
-            inner.live = inner.durable.clone();
+            inner.reload();
         }
         sound
     }
@@ -193,7 +208,7 @@ impl SimulatedDisk {
     pub(crate) fn lose_database(&self) {
         let inner = &mut *self.0.borrow_mut();
         inner.durable.lose_database();
-        inner.live = inner.durable.clone();
+        inner.reload();
     }
 
     /// Copies the volume as it is now; returns the height the copy is at.
@@ -214,7 +229,7 @@ impl SimulatedDisk {
         let inner = &mut *self.0.borrow_mut();
         if let Some(old) = inner.copy.take() {
             inner.aside = Some(std::mem::replace(&mut inner.durable, old));
-            inner.live = inner.durable.clone();
+            inner.reload();
         }
     }
 
@@ -228,8 +243,8 @@ impl SimulatedDisk {
         let inner = &mut *self.0.borrow_mut();
         let Some(volume) = inner.aside.take() else { return false };
         inner.journal.clear();
-        inner.live = volume.clone();
         inner.durable = volume;
+        inner.reload();
         true
     }
 
@@ -250,7 +265,7 @@ impl SimulatedDisk {
         for (index, block) in record.into_iter().filter(|(_, block)| block.iter().any(|byte| *byte != 0)) {
             inner.durable.write((index, block));
         }
-        inner.live = inner.durable.clone();
+        inner.reload();
     }
 
     /// A read by the process, which may fail.
@@ -308,6 +323,12 @@ fn tear(store: &mut Store, (index, block): BlockWrite, random: &mut Random, faul
 }
 
 impl Inner {
+    /// Replaces what reads see with the durable data.
+    fn reload(&mut self) {
+        self.live = self.durable.clone();
+        self.live.lose_effects();
+    }
+
     /// Counts an operation, and returns true if it is the one that fails. The failure is kept until it is taken.
     fn fails(&mut self, kind: Failure) -> bool {
         match &mut self.failing {
@@ -375,7 +396,9 @@ impl Disk for SimulatedDisk {
     }
 
     fn checkpoint(&self, height: Height) -> Result<Option<Checkpoint>, DiskError> {
-        self.read(|store| store.checkpoint(height))
+        let is_wrong = self.divergence() == Some(height);
+        let falsify = |own| if is_wrong { Checkpoint { receipts: Digest::default(), ..own } } else { own };
+        self.read(|store| store.checkpoint(height).map(falsify))
     }
 
     fn validators(&self, epoch: Epoch) -> Result<Option<Vec<Member>>, DiskError> {

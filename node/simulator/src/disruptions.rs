@@ -28,9 +28,8 @@ impl World {
     pub(crate) fn lose_power(&mut self, node: usize) {
         self.note(4, node, 0);
         self.say(node, || "loses power".into());
-        self.nodes[node].stop();
+        self.stop(node);
         self.nodes[node].disk.crash(&mut self.random, &mut self.faults);
-        self.lose_effects(node);
         if self.random.chance(100) && self.nodes[node].disk.rot(&mut self.random) {
             self.faults.count(Fault::RottenSigningBlock);
         }
@@ -45,22 +44,13 @@ impl World {
         }
         self.say(node, || "is killed".into());
         self.faults.count(Fault::Kill);
-        self.nodes[node].stop();
-        self.lose_effects(node);
+        self.stop(node);
         self.note_held(node);
         let delay = self.random.between(1, 40);
         self.schedule(delay, Scheduled::Restart { node });
         if self.random.chance(500) {
             let delay = self.random.between(1, 200);
             self.schedule(delay, Scheduled::PowerLoss { node });
-        }
-    }
-
-    /// Usually discards the unwritten effects. They can survive, because a checkpoint's turn also writes the effects of
-    /// its later blocks, and so does a node that shuts down.
-    fn lose_effects(&mut self, node: usize) {
-        if self.random.chance(800) && self.nodes[node].disk.lose_effects() {
-            self.faults.count(Fault::LostEffects);
         }
     }
 
@@ -243,6 +233,7 @@ impl World {
     /// Records that a node starts from a different volume than the one that holds its durable state.
     fn starts_over(&mut self, node: usize) {
         self.oracle.starts_over(node);
+        self.nodes[node].disk.set_divergence(None);
         self.behind = Some(node);
         self.note_held(node);
     }

@@ -139,6 +139,10 @@ faults! {
     SmallOrderSender = "small_order_sender",
     /// The snapshot of a cut-off was slow on all nodes.
     SlowSnapshot = "slow_snapshot",
+    /// A checkpoint was slow to seal on all nodes.
+    SlowSeal = "slow_seal",
+    /// A full node computed a wrong checkpoint.
+    Divergence = "divergence",
     /// A Byzantine leader proposed many blocks at heights that no node has reached.
     InventedBranch = "invented_branch",
     /// A Byzantine validator restarted without its database and its signing record.

@@ -79,6 +79,7 @@ pub mod scale;
 mod scenario;
 mod schedule;
 mod sent_votes;
+mod stages;
 mod starving;
 mod store;
 pub mod twins;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bizra_chain::Restarts;
 use bizra_driver::signing_record::{Binding, Moment, RecordError, SigningRecord};
-use bizra_driver::{Driver, Fence, Halt, Input, Output, Settings, Versions};
+use bizra_driver::{Driver, Fence, Halt, Input, Output, Settings, Verification, Versions};
 use bizra_simplex::types::{Digest, Epoch, Millis};
 use bizra_simplex::{Block, Protocol, Timing, Vote};
 
@@ -13,6 +13,7 @@ use crate::disk::SimulatedDisk;
 use crate::keys::{KeyBook, NodeKeys};
 use crate::ledger::Ledger;
 use crate::schedule::{Schedule, key_of};
+use crate::stages::Stages;
 use crate::store::Store;
 
 /// Wall clock at virtual time 0, in milliseconds since 1970.
@@ -48,6 +49,7 @@ pub(crate) struct Node {
     /// The time until which a sync or a pause keeps the process busy. Its pending output is released then.
     pub(crate) busy: Option<u64>,
     pub(crate) pending: Output,
+    pub(crate) stages: Stages,
     pub(crate) wake: Option<u64>,
     pub(crate) slow_until: u64,
     pub(crate) slow_milliseconds: u64,
@@ -80,6 +82,7 @@ impl Node {
             nodes: (0..nodes).map(|node| (key_of(node), node as u16)).collect(),
             restarts: Restarts::default(),
             fence: Fence::Open,
+            verification: if index % 3 == 2 { Verification::Always } else { Verification::AsValidator },
         };
         let votes = schedule.ever(index);
         let public_key = key_of(index).0;
@@ -98,6 +101,7 @@ impl Node {
             turn_scheduled: false,
             busy: None,
             pending: Output::default(),
+            stages: Stages::default(),
             wake: None,
             slow_until: 0,
             slow_milliseconds: 0,
@@ -194,6 +198,8 @@ impl Node {
         self.inbox.clear();
         self.busy = None;
         self.pending = Output::default();
+        self.stages = Stages::default();
+        self.disk.lose_effects();
         self.wake = None;
         self.dies_sending = false;
     }

@@ -113,6 +113,8 @@ pub struct Oracle {
     payloads: BTreeMap<Vec<u8>, Injected>,
     /// Height of the last block of the epoch before.
     ended: u64,
+    /// The number of blocks at the end of `chain` that repeat their parent's checkpoint.
+    repeats: u64,
     /// The highest reading of any honest wall clock, if the run reports them.
     latest_clock: Option<u64>,
     violations: Vec<Violation>,
@@ -156,6 +158,7 @@ impl Oracle {
             said: BTreeMap::new(),
             payloads: BTreeMap::new(),
             ended: 0,
+            repeats: 0,
             latest_clock: None,
             violations: Vec::new(),
         }
@@ -200,12 +203,12 @@ impl Oracle {
             }
             match change {
                 Change::Finalize(blocks, certificate) => self.finalized(time, node, blocks, certificate),
-                Change::Execute(block, batches) => self.executed(time, node, block, batches),
-                Change::Record(_)
-                | Change::Batch(..)
-                | Change::Forget(_)
-                | Change::Evidence(..)
-                | Change::HighestVote(..) => {}
+                Change::Batch(digest, batch) => {
+                    if !is_valid_payload(&batch.payload, self.version(batch.epoch).unwrap_or_default()) {
+                        self.accuse(time, node, format!("D5: stores the invalid batch {digest:?}"));
+                    }
+                }
+                Change::Record(_) | Change::Forget(_) | Change::Evidence(..) | Change::HighestVote(..) => {}
             }
         }
     }
@@ -283,6 +286,10 @@ impl Oracle {
                 node,
                 format!("block {} orders batches too far above its checkpoint {height}", block.height),
             );
+        }
+        self.repeats = if height == before.height.0 { self.repeats + 1 } else { 0 };
+        if self.repeats == OVERTIME_BLOCKS_MAX + 16 {
+            self.accuse(time, node, format!("H1: {} blocks have repeated checkpoint {height}", self.repeats));
         }
         if block.time_milliseconds < self.last.time_milliseconds {
             self.accuse(time, node, format!("H4: block {} is earlier than its parent", block.height));
@@ -448,7 +455,8 @@ impl Oracle {
         self.reported.iter().map(|(_, node)| *node).collect::<BTreeSet<_>>().len() as u64
     }
 
-    fn executed(&mut self, time: u64, node: usize, block: &Block, batches: &[Batch]) {
+    /// Checks a block that a node executes.
+    pub fn executed(&mut self, time: u64, node: usize, block: &Block, batches: &[Batch]) {
         let height = block.height.0;
         let before = std::mem::replace(&mut self.nodes[node].executed, height);
         if height != before + 1 || height > self.nodes[node].tip {

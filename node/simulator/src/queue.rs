@@ -16,6 +16,8 @@ pub(crate) enum Scheduled {
     Turn { node: usize },
     Release { node: usize },
     Verified { node: usize, incarnation: u64, batch: Unverified },
+    Execute { node: usize, incarnation: u64 },
+    Seal { node: usize, incarnation: u64 },
     Snapshot { node: usize, incarnation: u64, epoch: Epoch },
     Restart { node: usize },
     PowerLoss { node: usize },

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bizra_chain::Restarts;
 use bizra_driver::signing_record::{Binding, BlockWrite, SigningRecord};
-use bizra_driver::{Change, Driver, Fence, Halt, Input, Output, Settings, Versions};
+use bizra_driver::{Change, Driver, Fence, Halt, Input, Output, Settings, Verification, Versions};
 use bizra_simplex::types::{Digest, Epoch, Millis};
 use bizra_simplex::{Block, Timing};
 
@@ -58,6 +58,7 @@ impl Rig {
             nodes,
             restarts: Restarts::default(),
             fence: Fence::Open,
+            verification: Verification::AsValidator,
         };
         let volume = |node: usize| {
             let public_key = key_of(node).0;
@@ -103,12 +104,30 @@ impl Rig {
 }
 
 impl Participant {
-    /// Runs one turn. Syncs and snapshots complete instantly.
+    /// Runs one turn, and those that execution causes. Syncs, execution and snapshots complete instantly.
     pub(crate) fn turn(&mut self, now: u64, inputs: Vec<Input>) -> Result<Output, Halt> {
-        let output = self.driver.turn(Millis(now), self.wall + now, inputs)?;
+        let mut output = self.driver.turn(Millis(now), self.wall + now, inputs)?;
         self.disk.synced();
+        let mut responses = Vec::new();
+        for executable in &output.execute {
+            responses.push(Input::Executed(executable.block.height));
+            if let Some(effects) = self.disk.execute(executable) {
+                self.disk.seal(effects);
+                responses.push(Input::Sealed(executable.block.height));
+            }
+        }
         for epoch in self.disk.with(Store::snapshots_to_make) {
             self.disk.make_snapshot(epoch);
+        }
+        if !responses.is_empty() {
+            let Output { sends, verify, execute, wake, returned, evidence, blamed } = self.turn(now, responses)?;
+            output.sends.extend(sends);
+            output.verify.extend(verify);
+            output.execute.extend(execute);
+            output.returned.extend(returned);
+            output.evidence.extend(evidence);
+            output.blamed.extend(blamed);
+            output.wake = wake;
         }
         Ok(output)
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bizra_chain::{Batch, PublicKey};
 use bizra_driver::signing_record::{BLOCK_BYTES, BlockWrite, FILE_BLOCKS, Moment, SigningRecord};
-use bizra_driver::{Change, Recovered};
+use bizra_driver::{Change, Executable, Recovered};
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::{Digest, Epoch, Height, View};
 use bizra_simplex::{Anchor, Block, Certificate, Checkpoint, ConflictingVotes, Record, SignedVote, Vote, VoteKind};
@@ -21,12 +21,23 @@ pub(crate) enum Written {
     Certificate(Rc<Certificate>),
     Batch(Digest, Batch),
     Finalize(Vec<(Digest, Rc<Block>)>, Rc<Certificate>),
-    Execute(Digest, Block, Vec<Batch>),
     Forget(Vec<Digest>),
     Evidence(PublicKey, ConflictingVotes),
     HighestVote(PublicKey, SignedVote),
-    /// A process exited while the effects since the last checkpoint were only in memory.
-    EffectsLost,
+    Effects(Rc<Effects>),
+}
+
+/// The results of executing the chain up to a height.
+#[derive(Debug)]
+pub(crate) struct Effects {
+    ledger: Ledger,
+    state: Digest,
+}
+
+impl Effects {
+    pub(crate) fn height(&self) -> Height {
+        Height(self.ledger.height())
+    }
 }
 
 impl From<Change> for Written {
@@ -39,7 +50,6 @@ impl From<Change> for Written {
                 let blocks = blocks.into_iter().map(|block| (block.digest(), Rc::new(block)));
                 Self::Finalize(blocks.collect(), Rc::new(certificate))
             }
-            Change::Execute(block, batches) => Self::Execute(block.digest(), block, batches),
             Change::Forget(digests) => Self::Forget(digests),
             Change::Evidence(key, first, second) => Self::Evidence(key, ConflictingVotes { first, second }),
             Change::HighestVote(key, vote) => Self::HighestVote(key, vote),
@@ -61,18 +71,17 @@ pub(crate) struct Store {
     certificates: BTreeMap<(View, VoteKind), Rc<Certificate>>,
     pub(crate) batches: BTreeMap<Digest, Batch>,
     ordered: BTreeSet<Digest>,
-    executed: Height,
-    /// The execution state: a hash over the executed chain.
+    /// The execution state: a hash over the executed chain. Like `ledger`, it is lost with the process.
     state: Digest,
     checkpoints: BTreeMap<Height, Checkpoint>,
     /// Snapshot roots by epoch.
     snapshots: BTreeMap<Epoch, Digest>,
     /// Accounts, stakes, validators.
     pub(crate) ledger: Ledger,
-    /// The ledger and the execution state at the last checkpoint.
-    sealed: (Rc<Ledger>, Digest),
+    /// The effects that were written last.
+    written: Rc<Effects>,
     /// The ledger at the genesis.
-    origin: Rc<Ledger>,
+    origin: Rc<Effects>,
     /// Blocks from one cut-off to the next.
     epoch_blocks: Option<u64>,
     highest_votes: BTreeMap<PublicKey, SignedVote>,
@@ -83,7 +92,7 @@ pub(crate) struct Store {
 
 impl Store {
     pub(crate) fn new(genesis: Block, ledger: Ledger, epoch_blocks: Option<u64>) -> Self {
-        let origin = Rc::new(ledger.clone());
+        let origin = Rc::new(Effects { ledger: ledger.clone(), state: Digest::default() });
         Self {
             anchor: Anchor::first(genesis.clone()),
             genesis,
@@ -95,11 +104,10 @@ impl Store {
             certificates: BTreeMap::new(),
             batches: BTreeMap::new(),
             ordered: BTreeSet::new(),
-            executed: Height(0),
             state: Digest::default(),
             checkpoints: BTreeMap::new(),
             snapshots: BTreeMap::new(),
-            sealed: (Rc::clone(&origin), Digest::default()),
+            written: Rc::clone(&origin),
             origin,
             ledger,
             epoch_blocks,
@@ -112,7 +120,7 @@ impl Store {
     /// Deletes everything except the signing record, and resets the ledger to the genesis.
     pub(crate) fn lose_database(&mut self) {
         let signing = std::mem::take(&mut self.signing);
-        let fresh = Self::new(self.genesis.clone(), Ledger::clone(&self.origin), self.epoch_blocks);
+        let fresh = Self::new(self.genesis.clone(), self.origin.ledger.clone(), self.epoch_blocks);
         *self = Self { signing, ..fresh };
     }
 
@@ -145,21 +153,12 @@ impl Store {
                     self.certificates.clear();
                 }
             }
-            Written::Execute(digest, block, batches) => {
-                self.executed = block.height;
-                self.state = next_state(self.state, *digest);
-                self.ledger.execute(*digest, block, batches);
-                if block.height.0.is_multiple_of(CHECKPOINT_INTERVAL) {
-                    self.checkpoints.insert(block.height, checkpoint(block.height, self.state));
-                    self.sealed = (Rc::new(self.ledger.clone()), self.state);
+            Written::Effects(effects) => {
+                let height = effects.height();
+                if height.0.is_multiple_of(CHECKPOINT_INTERVAL) && height.0 > 0 {
+                    self.checkpoints.insert(height, checkpoint(height, effects.state));
                 }
-                for (digest, batch) in block.batches.iter().zip(batches) {
-                    self.batches.insert(*digest, batch.clone());
-                }
-            }
-            Written::EffectsLost => {
-                (self.ledger, self.state) = (Ledger::clone(&self.sealed.0), self.sealed.1);
-                self.executed = Height(self.ledger.height());
+                self.written = Rc::clone(effects);
             }
             Written::Forget(digests) => digests.iter().for_each(|digest| drop(self.batches.remove(digest))),
             Written::Evidence(key, report) => {
@@ -169,6 +168,32 @@ impl Store {
                 self.highest_votes.insert(*key, *vote);
             }
         }
+    }
+
+    /// Executes the next block in memory. Returns the effects if they must be written.
+    pub(crate) fn execute(&mut self, Executable { block, batches }: &Executable) -> Option<Rc<Effects>> {
+        let digest = block.digest();
+        self.state = next_state(self.state, digest);
+        self.ledger.execute(digest, block, batches);
+        (block.height.0.is_multiple_of(CHECKPOINT_INTERVAL) || block.boundary.is_some()).then(|| self.effects())
+    }
+
+    pub(crate) fn effects(&self) -> Rc<Effects> {
+        Rc::new(Effects { ledger: self.ledger.clone(), state: self.state })
+    }
+
+    /// Returns to the written effects.
+    pub(crate) fn lose_effects(&mut self) {
+        (self.ledger, self.state) = (self.written.ledger.clone(), self.written.state);
+    }
+
+    fn executed(&self) -> Height {
+        Height(self.ledger.height())
+    }
+
+    /// The height up to which effects are written.
+    pub(crate) fn sealed(&self) -> Height {
+        self.written.height()
     }
 
     pub(crate) fn write(&mut self, (index, block): BlockWrite) {
@@ -190,7 +215,7 @@ impl Store {
             anchor_certificate: self.anchor_certificate.as_deref().cloned(),
             records: blocks.chain(certificates).collect(),
             batches: unordered.map(|(_, batch)| batch.clone()).collect(),
-            executed: self.executed,
+            executed: self.executed(),
             highest_votes: self.highest_votes.iter().map(|(key, vote)| (*key, *vote)).collect(),
             evidence: self.evidence.iter().map(|((key, _), report)| (*key, *report)).collect(),
         }
@@ -232,10 +257,10 @@ impl Store {
         self.snapshots.get(&epoch).copied()
     }
 
-    /// Returns the epochs, starting with the previous one, whose cut-off is executed but has no snapshot.
+    /// Returns the epochs, starting with the previous one, whose cut-off is sealed but has no snapshot.
     pub(crate) fn snapshots_to_make(&self) -> Vec<Epoch> {
         let first = self.anchor.block.epoch.0.saturating_sub(1);
-        let executed = (first..).map(Epoch).take_while(|epoch| self.cutoff(*epoch) <= self.executed);
+        let executed = (first..).map(Epoch).take_while(|epoch| self.cutoff(*epoch) <= self.sealed());
         executed.filter(|epoch| !self.snapshots.contains_key(epoch)).collect()
     }
 
@@ -262,7 +287,7 @@ impl Store {
 
     /// Last finalized block: its height, its digest as stored, and the height executed.
     pub(crate) fn tip(&self) -> (Height, Digest, Height) {
-        (self.anchor.height(), self.anchor.digest, self.executed)
+        (self.anchor.height(), self.anchor.digest, self.executed())
     }
 }
 

@@ -197,6 +197,9 @@ impl Run<'_> {
         }
         if honest {
             self.oracle.promised(self.now, validator, self.processes[process].durable_height());
+            for executed in &output.execute {
+                self.oracle.executed(self.now, validator, &executed.block, &executed.batches);
+            }
             for (_, message) in &output.sends {
                 self.oracle.sent(self.now, validator, message);
             }

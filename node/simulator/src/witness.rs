@@ -57,10 +57,6 @@ impl Witness {
                 self.batches.insert(*digest);
                 None
             }
-            Change::Execute(block, _) => {
-                self.batches.extend(&block.batches);
-                None
-            }
             Change::Forget(_) | Change::HighestVote(..) | Change::Evidence(..) => None,
         }
     }

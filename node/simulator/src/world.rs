@@ -351,6 +351,10 @@ impl World {
                     self.give(node, Input::BatchVerified(digest, batch, valid));
                 }
             }
+            Scheduled::Execute { node, incarnation } if self.nodes[node].incarnation == incarnation => {
+                self.execute(node);
+            }
+            Scheduled::Seal { node, incarnation } if self.nodes[node].incarnation == incarnation => self.seal(node),
             Scheduled::Snapshot { node, incarnation, epoch } => {
                 if self.nodes[node].incarnation == incarnation && self.nodes[node].is_up() {
                     self.note(10, node, epoch.0);
@@ -365,7 +369,7 @@ impl World {
             Scheduled::Reconnect => self.network.reconnect(),
             Scheduled::Deafen { node } => self.deafen(node),
             Scheduled::OldVolume { node } if self.copied == Some(node) && !self.healed => self.old_volume(node),
-            Scheduled::OldVolume { .. } => {}
+            Scheduled::OldVolume { .. } | Scheduled::Execute { .. } | Scheduled::Seal { .. } => {}
             Scheduled::Disruption => self.disrupt(),
             Scheduled::Payload => self.inject(),
             Scheduled::Order => self.order(),
@@ -469,10 +473,6 @@ impl World {
             for (epoch, members) in named {
                 self.oracle.named(self.now, node, epoch, &members);
             }
-            if seen.iter().any(|change| matches!(change, Change::Execute(..))) {
-                self.nodes[node].disk.with(|store| self.oracle.holds(self.now, node, &store.ledger));
-                self.orders();
-            }
             if let Some(driver) = &self.nodes[node].driver {
                 let config = driver.core().config();
                 self.oracle.runs(self.now, node, config.epoch, config.protocol.version());
@@ -494,6 +494,9 @@ impl World {
         }
         match result {
             Ok(output) => {
+                if honest {
+                    self.check_stages(node);
+                }
                 let slow = self.now < self.nodes[node].slow_until;
                 let longest = if slow { self.nodes[node].slow_milliseconds } else { 2 };
                 let delay: u64 = (0..syncs).map(|_| self.random.between(0, longest)).sum();
@@ -541,6 +544,11 @@ impl World {
                 self.nodes[node].stop();
                 self.note_held(node);
             }
+            Err(Halt::Diverged(height)) if self.nodes[node].disk.divergence() == Some(height) => {
+                self.nodes[node].disk.set_divergence(None);
+                self.stop(node);
+                self.schedule(10, Scheduled::Restart { node });
+            }
             Err(halt) if honest => {
                 self.oracle.accuse(self.now, node, format!("an honest node stopped: {halt}"));
                 self.nodes[node].stop();
@@ -565,7 +573,7 @@ impl World {
         }
     }
 
-    /// Starts the snapshots of newly executed cut-offs. A slow snapshot models a large state and is slow on all nodes.
+    /// Starts the snapshots of newly sealed cut-offs. A slow snapshot models a large state and is slow on all nodes.
     fn make_snapshots(&mut self, node: usize) {
         let begun = self.nodes[node].snapshots;
         let wanted = self.nodes[node].disk.with(Store::snapshots_to_make);
@@ -597,7 +605,7 @@ impl World {
 
     /// Releases a turn's output, now that it is durable.
     fn release(&mut self, node: usize, output: Output) {
-        let Output { sends, verify, wake, returned, evidence, blamed } = output;
+        let Output { sends, verify, execute, wake, returned, evidence, blamed } = output;
         if self.nodes[node].adversary.is_none() {
             for payload in &returned {
                 self.oracle.returned(payload);
@@ -637,6 +645,7 @@ impl World {
             return self.crash(node);
         }
         self.route(frames);
+        self.dispatch(node, execute);
         let incarnation = self.nodes[node].incarnation;
         for batch in verify {
             let delay = self.random.between(0, 5);
@@ -671,7 +680,8 @@ impl World {
         }
     }
 
-    /// D2: checks that a node that votes for a block has all its bodies synced to disk.
+    /// D2: checks that a node that votes for a block has all its bodies synced to disk, and that it
+    /// notarizes only what it has sealed (H1).
     fn check_bodies(&mut self, node: usize, message: &PeerMessage) {
         let PeerMessage::Consensus(Message::Vote(signed)) = message else { return };
         let Some(driver) = &self.nodes[node].driver else { return };
@@ -681,6 +691,10 @@ impl World {
         let block = driver.core().block(signed.vote.digest);
         if let Some(digest) = block.and_then(|block| self.nodes[node].disk.lacks(block)) {
             self.oracle.accuse(self.now, node, format!("voted {:?} without {digest:?} on disk", signed.vote));
+        }
+        let is_unsealed = |block: &Block| block.checkpoint.height > self.nodes[node].disk.with(Store::sealed);
+        if signed.vote.kind == VoteKind::Notarize && block.is_some_and(is_unsealed) {
+            self.oracle.accuse(self.now, node, format!("H1: voted {:?} before sealing its checkpoint", signed.vote));
         }
     }
 

@@ -21,6 +21,9 @@ use crate::storage::StorageError;
 /// Maximum wait for the node to reach a client's minimum height. It is shorter than the request deadline.
 const BEHIND_MAX: Duration = Duration::from_secs(2);
 
+/// How often a request checks whether an executed checkpoint is sealed.
+const SEAL_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
 /// Longest wait for a receipt.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(30);
 
@@ -236,18 +239,28 @@ impl Gateway {
         set.ok_or(QueryError::NotFound("no validator set of this epoch is kept"))
     }
 
-    /// The commitment at a checkpoint height, by default the last one.
+    /// The commitment at a checkpoint height, by default the last executed one. Waits briefly until it is sealed.
     pub(super) async fn checkpoint(&self, height: Option<u64>) -> Result<Checkpoint, QueryError> {
-        let found = self.read(move |gateway| {
-            let executed = gateway.ledger.totals()?.height;
-            let last = executed - executed % checkpoint_of(1);
-            Ok((gateway.ledger.checkpoint(height.unwrap_or(last))?, executed, gateway.ledger.oldest()?))
-        });
-        match (found.await?, height) {
-            ((Some(checkpoint), ..), _) => Ok(checkpoint),
-            ((None, executed, _), Some(height)) if height > executed => Err(QueryError::Future { executed }),
-            ((None, _, oldest), Some(height)) if height < oldest => Err(QueryError::Pruned { oldest }),
-            ((None, ..), _) => Err(QueryError::NotFound("only heights divisible by 16 are checkpoints")),
+        let executed = self.read(|gateway| Ok(gateway.ledger.totals()?.height)).await?;
+        let height = height.unwrap_or(executed - executed % checkpoint_of(1));
+        let deadline = Instant::now() + BEHIND_MAX;
+        loop {
+            let found = self.read(move |gateway| Ok((gateway.ledger.checkpoint(height)?, gateway.ledger.oldest()?)));
+            return match found.await? {
+                (Some(checkpoint), _) => Ok(checkpoint),
+                (None, _) if height > executed => Err(QueryError::Future { executed }),
+                (None, oldest) if height < oldest => Err(QueryError::Pruned { oldest }),
+                (None, _) if !height.is_multiple_of(checkpoint_of(1)) => {
+                    Err(QueryError::NotFound("only heights divisible by 16 are checkpoints"))
+                }
+                (None, _) if Instant::now() >= deadline => {
+                    Err(QueryError::Future { executed: height.saturating_sub(1) })
+                }
+                (None, _) => {
+                    tokio::time::sleep(SEAL_POLL_INTERVAL).await;
+                    continue;
+                }
+            };
         }
     }
 

@@ -134,6 +134,7 @@ impl OneNode {
         let pool = TransactionPool::start(
             (chain, Arc::new(|_| Digest([6; 32]))),
             reader.clone(),
+            Arc::default(),
             Outlets { consensus: sender, relay: mpsc::unbounded_channel().0 },
             (watch::channel(Role::Orders).1, watch::channel(bizra_simplex::Protocol::LATEST).1),
             metrics,

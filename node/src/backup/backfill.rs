@@ -165,7 +165,7 @@ impl Worker {
     fn check_resources(&self) -> Result<(), BackfillError> {
         let usage = self.setup.volume.borrow().usage;
         resources::check_volume(usage, self.progress.borrow().compaction_bytes)?;
-        resources::check_memory(resources::CGROUP.as_ref())
+        resources::check_memory(crate::memory::CGROUP.as_ref())
     }
 
     fn report_error(&self, error: &dyn std::fmt::Display) {

@@ -1,21 +1,20 @@
-//! The driver's `Disk` implementation: RocksDB for blocks, batches and the ledger, and a file for the signing record.
+//! The driver's `Disk` implementation: RocksDB for blocks and batches, and a file for the signing record.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, mpsc};
 
 use bizra_chain::{Batch, Member, PublicKey};
 use bizra_driver::signing_record::BlockWrite;
 use bizra_driver::{Change, Disk, DiskError, Recovered};
 use bizra_ledger::ValidatorSetRecord;
-use bizra_proto::policy::Policy;
 use bizra_simplex::types::{Digest, Epoch, Height};
 use bizra_simplex::{Block, Certificate, Checkpoint, Version};
 
+use super::executor::SharedSummary;
 use super::metrics::ConsensusMetrics;
 use super::record_file::{RecordFile, RecordFileError};
-use crate::chain_store::ChainStore;
-use crate::snapshot::{SnapshotMaker, SnapshotStore};
-use crate::state::{BlockOutcome, ChangeOwner, RestartError};
+use crate::block_store::BlockStore;
+use crate::snapshot::SnapshotStore;
+use crate::state::LedgerReader;
 use crate::storage::{StorageError, Writes};
 use crate::supervision;
 
@@ -23,17 +22,14 @@ use crate::supervision;
 /// second copy.
 const SEGMENT_BYTES_MIN: usize = 8 << 10;
 
-/// Called with every executed block, in height order, after its effects are applied.
-pub type ExecutedBlocks = Box<dyn FnMut(Arc<BlockOutcome>) + Send>;
-
-/// Database, ledger and signing record of one node.
-pub struct NodeDisk {
-    store: ChainStore,
+/// Database and signing record of one node.
+pub(super) struct NodeDisk {
+    blocks: BlockStore,
+    ledger: LedgerReader,
+    summary: SharedSummary,
     record: Option<Recorder>,
-    executed: ExecutedBlocks,
     metrics: ConsensusMetrics,
     snapshots: SnapshotStore,
-    maker: SnapshotMaker,
     epoch_blocks: u64,
     /// True while some writes may not be durable. It starts as true because of the previous process's writes.
     unsynced: bool,
@@ -44,38 +40,22 @@ pub struct NodeDisk {
 
 impl NodeDisk {
     /// `record` is `None` for a full node. Fails if the thread that writes the record cannot be started.
-    pub fn new(
-        store: ChainStore,
+    pub(super) fn new(
+        blocks: BlockStore,
         record: Option<RecordFile>,
-        executed: ExecutedBlocks,
+        summary: SharedSummary,
         metrics: ConsensusMetrics,
-        (snapshots, maker): (SnapshotStore, SnapshotMaker),
+        (snapshots, epoch_blocks): (SnapshotStore, u64),
     ) -> std::io::Result<Self> {
-        let epoch_blocks = store.ledger().parameters().epoch_blocks;
-        let record = record.map(Recorder::start).transpose()?;
+        let (ledger, record) = (LedgerReader::new(blocks.database().clone()), record.map(Recorder::start).transpose()?);
         let (unsynced, waiting) = (true, Vec::new());
-        Ok(Self { store, record, executed, metrics, snapshots, maker, epoch_blocks, unsynced, waiting })
-    }
-
-    /// Voting power in the latest computed set that signals this version or a higher one (P1).
-    pub fn power_signalling(&self, version: Version) -> u64 {
-        self.store.ledger().power_signalling(version.0)
-    }
-
-    /// The policy in force.
-    pub fn policy(&self) -> Policy {
-        self.store.ledger().policy()
-    }
-
-    /// The owners whose validator change waits for a cut-off (T5).
-    pub(super) fn pending_changes(&self) -> Result<BTreeSet<ChangeOwner>, DiskError> {
-        self.store.ledger().pending_changes().map_err(disk_error)
+        Ok(Self { blocks, ledger, summary, record, metrics, snapshots, epoch_blocks, unsynced, waiting })
     }
 
     /// Writes the effects of the blocks since the last checkpoint, so that a stopped node's database is complete
-    /// without re-execution.
+    /// without re-execution. The executor must have finished.
     pub(super) fn close(self) -> Result<(), DiskError> {
-        let database = self.store.database();
+        let database = self.blocks.database().clone();
         let mut writes = database.writes_deferring_effects();
         self.put_batches(&mut writes, &self.waiting).map_err(disk_error)?;
         writes.include_deferred();
@@ -84,9 +64,9 @@ impl NodeDisk {
 
     fn put_batches(&self, writes: &mut Writes<'_>, batches: &[(Digest, Batch)]) -> Result<(), StorageError> {
         if batches.iter().map(|(_, batch)| batch.payload.len()).sum::<usize>() >= SEGMENT_BYTES_MIN {
-            return self.store.blocks.put_batches_in_segment(writes, batches);
+            return self.blocks.put_batches_in_segment(writes, batches);
         }
-        batches.iter().try_for_each(|(digest, batch)| self.store.blocks.put_batch(writes, *digest, batch))
+        batches.iter().try_for_each(|(digest, batch)| self.blocks.put_batch(writes, *digest, batch))
     }
 
     fn write(&mut self, changes: Vec<Change>, sync: bool) -> Result<(), StorageError> {
@@ -101,35 +81,26 @@ impl NodeDisk {
         if !sync && changes.iter().all(|change| matches!(change, Change::Batch(..))) {
             return Ok(());
         }
-        let database = self.store.database();
+        // Other writes may wait for the threads that sort receipts and history.
+        let database = self.blocks.database().clone();
         let mut writes = database.writes_deferring_effects();
         // Batches go first: one that is stored and ordered in the same write must not stay listed as unordered.
         self.put_batches(&mut writes, &self.waiting)?;
         self.waiting.clear();
-        let mut outcomes = Vec::new();
         let mut last_finalized = None;
-        // The finalizations that end an epoch, which are not readable before the commit.
-        let mut ends = Vec::new();
         for change in changes {
             match change {
-                Change::Record(record) => self.store.blocks.put_record(&mut writes, &record)?,
+                Change::Record(record) => self.blocks.put_record(&mut writes, &record)?,
                 Change::Batch(..) => {}
                 Change::Finalize(blocks, certificate) => {
-                    self.store.blocks.finalize(&mut writes, &blocks, &certificate)?;
+                    self.blocks.finalize(&mut writes, &blocks, &certificate)?;
                     last_finalized = blocks.into_iter().next_back().or(last_finalized);
-                    if last_finalized.as_ref().is_some_and(|block| block.boundary.is_some()) {
-                        ends.push(certificate);
-                    }
                 }
-                Change::Execute(block, batches) => {
-                    self.count_stored(&batches);
-                    outcomes.push(self.store.apply_block(&mut writes, &block, &batches, &ends)?);
-                }
-                Change::Forget(batches) => self.store.blocks.forget_batches(&mut writes, &batches)?,
+                Change::Forget(batches) => self.blocks.forget_batches(&mut writes, &batches)?,
                 Change::Evidence(key, first, second) => {
-                    self.store.blocks.put_evidence(&mut writes, key, &first, &second)?;
+                    self.blocks.put_evidence(&mut writes, key, &first, &second)?;
                 }
-                Change::HighestVote(key, vote) => self.store.blocks.put_vote(&mut writes, key, &vote)?,
+                Change::HighestVote(key, vote) => self.blocks.put_vote(&mut writes, key, &vote)?,
             }
         }
         if sync {
@@ -139,36 +110,18 @@ impl NodeDisk {
             writes.commit_unsynced()?;
         }
         if let Some(block) = last_finalized {
-            self.store.blocks.finalized_to(&block);
-        }
-        if outcomes.iter().any(|outcome| outcome.height.0.is_multiple_of(self.epoch_blocks)) {
-            self.maker.cutoff_executed();
-        }
-        for outcome in outcomes {
-            (self.executed)(Arc::new(outcome));
+            self.blocks.finalized_to(&block);
         }
         Ok(())
     }
-}
 
-impl NodeDisk {
     /// The validators of an epoch. They come from a restart once the block before it is executed, and otherwise from
     /// the state.
-    fn set(&self, epoch: Epoch) -> Result<Option<Arc<ValidatorSetRecord>>, DiskError> {
-        let restarted = self.store.ledger().restarted_set(epoch.0).map_err(|error| match error {
-            RestartError::Storage(error) => disk_error(error),
-            error => DiskError::Restart(error.to_string()),
-        })?;
-        Ok(restarted.or_else(|| self.store.ledger().validators_of_epoch(epoch.0)))
-    }
-
-    fn count_stored(&self, batches: &[Batch]) {
-        for batch in batches {
-            let set = self.set(batch.epoch).ok().flatten();
-            let origin = set.as_ref().and_then(|set| set.members.get(usize::from(batch.origin.0)));
-            let owner = origin.map_or_else(|| "unknown".to_owned(), |member| member.owner.to_bech32m());
-            self.metrics.stored_bytes.with_label_values(&[owner]).inc_by(batch.payload.len() as u64);
+    fn set(&self, Epoch(epoch): Epoch) -> Result<Option<Arc<ValidatorSetRecord>>, DiskError> {
+        if let Some(restarted) = self.summary.lock().restarted.clone().filter(|set| set.epoch == epoch) {
+            return Ok(Some(restarted));
         }
+        Ok(self.ledger.validator_set(Some(epoch)).map_err(disk_error)?.map(Arc::new))
     }
 }
 
@@ -198,15 +151,15 @@ impl Recorder {
 impl Disk for NodeDisk {
     fn recover(&mut self) -> Result<Recovered, DiskError> {
         let read = || -> Result<Recovered, StorageError> {
-            let (anchor, anchor_certificate) = self.store.blocks.anchor()?;
+            let (anchor, anchor_certificate) = self.blocks.anchor()?;
             Ok(Recovered {
                 anchor,
                 anchor_certificate,
-                records: self.store.blocks.records()?,
-                batches: self.store.blocks.unordered()?,
-                executed: self.store.ledger().executed(),
-                highest_votes: self.store.blocks.highest_votes()?,
-                evidence: self.store.blocks.evidence()?,
+                records: self.blocks.records()?,
+                batches: self.blocks.unordered()?,
+                executed: Height(self.ledger.totals()?.height),
+                highest_votes: self.blocks.highest_votes()?,
+                evidence: self.blocks.evidence()?,
             })
         };
         read().map_err(disk_error)
@@ -229,30 +182,30 @@ impl Disk for NodeDisk {
     }
 
     fn finalized_block(&self, height: Height) -> Result<Option<Block>, DiskError> {
-        self.store.blocks.get(height).map(|stored| stored.map(|stored| stored.block)).map_err(disk_error)
+        self.blocks.get(height).map(|stored| stored.map(|stored| stored.block)).map_err(disk_error)
     }
 
     fn height_of(&self, block: Digest) -> Result<Option<Height>, DiskError> {
-        self.store.blocks.height_of(block).map_err(disk_error)
+        self.blocks.height_of(block).map_err(disk_error)
     }
 
     fn finalization(&self, height: Height) -> Result<Option<Certificate>, DiskError> {
-        self.store.blocks.finalization(height).map_err(disk_error)
+        self.blocks.finalization(height).map_err(disk_error)
     }
 
     fn batch(&self, digest: Digest) -> Result<Option<Batch>, DiskError> {
         if let Some((_, batch)) = self.waiting.iter().rfind(|(waiting, _)| *waiting == digest) {
             return Ok(Some(batch.clone()));
         }
-        self.store.blocks.batch(digest).map_err(disk_error)
+        self.blocks.batch(digest).map_err(disk_error)
     }
 
     fn is_ordered(&self, batch: Digest) -> Result<bool, DiskError> {
-        self.store.blocks.is_ordered(batch).map_err(disk_error)
+        self.blocks.is_ordered(batch).map_err(disk_error)
     }
 
     fn checkpoint(&self, height: Height) -> Result<Option<Checkpoint>, DiskError> {
-        self.store.ledger().checkpoint(height.0).map_err(disk_error)
+        self.ledger.checkpoint(height.0).map_err(disk_error)
     }
 
     fn validators(&self, epoch: Epoch) -> Result<Option<Vec<Member>>, DiskError> {
@@ -268,7 +221,7 @@ impl Disk for NodeDisk {
     }
 
     fn is_reported(&self, key: PublicKey, epoch: Epoch) -> Result<bool, DiskError> {
-        self.store.ledger().is_reported(key.0, epoch.0).map_err(disk_error)
+        self.ledger.is_reported(key.0, epoch.0).map_err(disk_error)
     }
 }
 
@@ -289,18 +242,16 @@ mod tests {
     use bizra_simplex::types::{Signature, ValidatorIndex};
 
     use super::*;
-    use crate::block_store::BlockStore;
-    use crate::chain_testing::{genesis, genesis_block};
+    use crate::chain_testing::{EPOCH_BLOCKS, genesis_block, open_ledger};
     use crate::storage::Database;
 
     fn open(folder: &Path) -> NodeDisk {
         let database = Database::open(&folder.join("database")).unwrap();
         let blocks = BlockStore::open(database.clone(), genesis_block()).unwrap();
-        let chain = ChainStore::open(blocks.clone(), &genesis(), Arc::default(), None).unwrap();
+        open_ledger(&database);
         let metrics = ConsensusMetrics::new(&Registry::new()).unwrap();
         let store = SnapshotStore::open(&folder.join("snapshots")).unwrap();
-        let maker = SnapshotMaker::start(database, blocks, store.clone(), Box::new(|| ()), metrics.snapshots.clone());
-        NodeDisk::new(chain, None, Box::new(drop), metrics, (store, maker.unwrap())).unwrap()
+        NodeDisk::new(blocks, None, SharedSummary::default(), metrics, (store, EPOCH_BLOCKS)).unwrap()
     }
 
     /// Commits a body. Two such bodies reach the minimum segment size.

@@ -13,6 +13,7 @@ pub struct ConsensusMetrics {
     pub(super) unordered_batches: IntGauge,
     pub(super) turns: IntCounter,
     pub(super) turn_seconds: Histogram,
+    pub(super) seal_seconds: Histogram,
     pub(super) syncs: IntCounter,
     pub(super) record_syncs: IntCounter,
     pub(super) malformed_frames: IntCounter,
@@ -37,12 +38,12 @@ impl ConsensusMetrics {
             registry.register(Box::new(counter.clone()))?;
             Ok(counter)
         };
-        let buckets = prometheus::exponential_buckets(0.000_1, 2.0, 16)?;
-        let turn_seconds = Histogram::with_opts(
-            HistogramOpts::new("bizra_consensus_turn_seconds", "Duration of one driver turn, including disk syncs.")
-                .buckets(buckets),
-        )?;
-        registry.register(Box::new(turn_seconds.clone()))?;
+        let seconds = |name: &str, help: &str| -> Result<Histogram, prometheus::Error> {
+            let buckets = prometheus::exponential_buckets(0.000_1, 2.0, 16)?;
+            let histogram = Histogram::with_opts(HistogramOpts::new(name, help).buckets(buckets))?;
+            registry.register(Box::new(histogram.clone()))?;
+            Ok(histogram)
+        };
         let help =
             "Bytes of the ordered batches, which every node stores, by the owner of the validator that sent them.";
         let stored_bytes = IntCounterVec::new(Opts::new("bizra_member_stored_bytes_total", help), &["owner"])?;
@@ -59,7 +60,11 @@ impl ConsensusMetrics {
             view: gauge("bizra_consensus_view", "Current view.")?,
             unordered_batches: gauge("bizra_consensus_unordered_batches", "Verified batches not ordered yet.")?,
             turns: counter("bizra_consensus_turns_total", "Turns (iterations) of the consensus driver.")?,
-            turn_seconds,
+            turn_seconds: seconds(
+                "bizra_consensus_turn_seconds",
+                "Duration of one driver turn, including disk syncs.",
+            )?,
+            seal_seconds: seconds("bizra_ledger_seal_seconds", "Time to seal, write and sync one checkpoint.")?,
             syncs: counter("bizra_consensus_syncs_total", "Driver turns that waited for a database sync.")?,
             record_syncs: counter(
                 "bizra_consensus_record_syncs_total",

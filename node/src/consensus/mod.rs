@@ -1,18 +1,20 @@
 //! Runs the consensus driver on a dedicated thread, with RocksDB, the signing record, the node's keys and the `p2p`
-//! network.
+//! network. The verifier, the executor and the sealer work for it on their own threads.
 //!
 //! The inputs are peer frames and payloads from the `mempool`. The outputs are frames, executed blocks
 //! ([`crate::state::BlockOutcome`], after they are applied) and the node's status.
 
 mod disk;
+mod executor;
 mod keys;
 mod metrics;
 mod pacer;
 mod record_file;
 mod runtime;
+mod stage;
 mod verifier;
 
-pub use disk::{ExecutedBlocks, NodeDisk};
+pub use executor::ExecutedBlocks;
 pub use keys::NodeKeys;
 pub use metrics::ConsensusMetrics;
 pub use record_file::{RecordFile, RecordFileError};

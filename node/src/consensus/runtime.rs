@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use bizra_chain::{PublicKey, Restarts};
 use bizra_driver::signing_record::{Binding, SigningRecord};
 use bizra_driver::wire::PeerMessage;
-use bizra_driver::{DiskError, Driver, Fence, Halt, Input, Output, Settings, Signing, Versions};
+use bizra_driver::{DiskError, Driver, Fence, Halt, Input, Output, Settings, Signing, Verification, Versions};
 use bizra_proto::exit::{ExitReason, Termination};
 use bizra_proto::v1::{PeerStatus, SigningState, SnapshotProgress};
 use bizra_simplex::types::{Digest, Epoch, Millis};
@@ -18,10 +18,10 @@ use bizra_transaction::ChainId;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::{mpsc, oneshot};
 
-use super::disk::{ExecutedBlocks, NodeDisk, disk_error};
+use super::disk::{NodeDisk, disk_error};
+use super::executor::{ExecutedBlocks, Executor, ExecutorSetup, LedgerSummary};
 use super::keys::NodeKeys;
 use super::metrics::ConsensusMetrics;
-use super::pacer::Pacer;
 use super::record_file::{RecordFile, RecordFileError};
 use super::verifier::Verifier;
 use crate::chain_store::ChainStore;
@@ -29,7 +29,7 @@ use crate::clock::now_milliseconds;
 use crate::configuration::LoadedGenesis;
 use crate::history::{History, HistoryRelay, Summary};
 use crate::identity::{ConsensusKey, IdentityError, SignerFolder};
-use crate::mempool::PackedBatch;
+use crate::mempool::{KeyCache, PackedBatch, PayloadVerifier};
 use crate::monitoring::StatusHandle;
 use crate::monitoring::freshness::{Assessment, FreshnessTracker, Observation};
 use crate::p2p::{NetworkEvent, NetworkHandle, PeerId};
@@ -44,6 +44,10 @@ const WAKE_MAX: Duration = Duration::from_secs(1);
 
 /// Minimum interval between status updates. Each update wakes all watchers, and turns are frequent.
 const STATUS_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The status is not updated after the executor or the sealer has been silent for this long. The node then counts as
+/// stuck, as it would if the driver were.
+const STAGE_SILENCE_MAX: Duration = Duration::from_secs(10);
 
 /// Why consensus failed to start or stopped.
 #[derive(Debug, thiserror::Error)]
@@ -115,6 +119,10 @@ pub struct ConsensusSetup {
     pub versions: Versions,
     /// Whether this node may sign at all.
     pub fence: Fence,
+    /// When it verifies the transactions in batches.
+    pub verification: Verification,
+    /// The decompressed keys of senders.
+    pub sender_keys: Arc<KeyCache>,
     /// The blocks and the ledger.
     pub store: ChainStore,
     /// Receives executed blocks.
@@ -225,6 +233,8 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
         volume_id,
         versions,
         fence,
+        verification,
+        sender_keys,
         store,
         executed,
         snapshots,
@@ -245,6 +255,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
         nodes: BTreeMap::new(),
         restarts,
         fence,
+        verification,
     };
     // A node that is not a validator now may become one in a later epoch.
     let binding = binding(genesis.hash, &volume_id, key.public_key());
@@ -256,7 +267,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
     let chain = ChainId::new(&genesis.genesis.chain_id).ok_or(ConsensusError::ChainId)?;
     let (answers, mut answered) = mpsc::unbounded_channel();
     let made = answers.clone();
-    let (verifier, _thread) = Verifier::start(chain, answers)?;
+    let (verifier, _thread) = Verifier::start(PayloadVerifier::with_keys(chain, sender_keys), answers.clone())?;
     let clock = Instant::now();
     let now = || Millis(clock.elapsed().as_millis() as u64);
     // A vote may be waiting for a snapshot. A tick makes the driver check again.
@@ -268,9 +279,31 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
         SnapshotMaker::start(store.database(), store.blocks.clone(), kept.clone(), made, metrics.snapshots.clone())?;
     let (ready, mut snapshot_ready) = oneshot::channel();
     let service = SnapshotService::start(snapshots, ready)?;
-    let disk = NodeDisk::new(store, Some(file), executed, metrics.clone(), (kept, maker))?;
+    let (blocks, newer_version) = (store.blocks.clone(), Version(versions.supported.version().0.saturating_add(1)));
+    let executor = Executor::start(ExecutorSetup {
+        store,
+        executed,
+        maker,
+        newer_version,
+        inputs: answers,
+        metrics: metrics.clone(),
+    })?;
+    let kept = (kept, genesis.genesis.parameters.epoch_blocks);
+    let disk = NodeDisk::new(blocks, Some(file), executor.summary.clone(), metrics.clone(), kept)?;
+    let dispatch = |mut output: Output, driver: &Driver<NodeDisk, NodeKeys>| {
+        let blocks = std::mem::take(&mut output.execute);
+        executor.execute(blocks, driver.core().config().me.is_some()).map_err(Halt::Disk)?;
+        for payload in &output.returned {
+            returned(payload);
+        }
+        dispatch(output, driver, &network, &verifier, &metrics);
+        Ok::<_, Halt>(())
+    };
 
-    let (mut driver, mut output) = Driver::start(settings, disk, keys, Some(record), now(), now_milliseconds())?;
+    let (mut driver, first) = Driver::start(settings, disk, keys, Some(record), now(), now_milliseconds())?;
+    dispatch(first, &driver)?;
+    executor.wait().map_err(Halt::Disk)?;
+    let mut output = driver.turn(now(), now_milliseconds(), std::iter::from_fn(|| answered.try_recv().ok()))?;
     tracing::info!(
         height = driver.core().anchor().height().0,
         view = driver.core().view().0,
@@ -280,15 +313,15 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
     );
     // The receiver is gone if the node is stopping.
     let _ = recovered.send(());
-    let mut pacer = Pacer::new(genesis.genesis.parameters.epoch_blocks);
     let mut relay = HistoryRelay::new(history.clone(), network.clone(), genesis.hash);
     let (mut status_due, mut freshness) = (Instant::now(), FreshnessTracker::default());
+    let mut progressed = (driver.executed(), Instant::now());
     loop {
         let mut sleep = output.wake.map_or(WAKE_MAX, |wake| Duration::from_millis(wake.0.saturating_sub(now().0)));
-        for payload in &output.returned {
-            returned(payload);
+        dispatch(output, &driver)?;
+        if !driver.is_executing() || driver.executed() > progressed.0 {
+            progressed = (driver.executed(), Instant::now());
         }
-        dispatch(output, &driver, &network, &verifier, &metrics);
         let until_status = status_due.saturating_duration_since(Instant::now());
         if until_status.is_zero() {
             let progress = service.progress();
@@ -297,12 +330,20 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
             service.heights(driver.executed(), driver.network_height(), kept.is_next_block_lost);
             driver.set_sources(kept.sources.iter().map(|peer| peer.0).collect());
             driver.set_upstreams(network.upstreams().iter().map(|peer| peer.0).collect());
-            if driver.core().config().me.is_some() && pacer.is_due(driver.executed()) {
-                let pending = driver.disk().pending_changes().map_err(Halt::Disk)?;
-                driver.set_pace(pacer.choose(driver.executed(), &pending));
-            }
+            let ledger = executor.summary.lock().clone();
+            driver.set_pace(ledger.pace);
             let assessment = freshness.assess(observe(&driver, &status, progress), Instant::now());
-            publish(&driver, versions.supported, &network, &status, &metrics, (assessment, progress), &kept);
+            if progressed.1.elapsed() < STAGE_SILENCE_MAX {
+                publish(
+                    &driver,
+                    (versions.supported, &ledger),
+                    &network,
+                    &status,
+                    &metrics,
+                    (assessment, progress),
+                    &kept,
+                );
+            }
             status_due = Instant::now() + STATUS_INTERVAL;
         } else {
             sleep = sleep.min(until_status);
@@ -311,7 +352,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
         tokio::select! {
             biased;
             _ = &mut stopped => {
-                driver.into_disk().close().map_err(Halt::Disk)?;
+                executor.finish().and_then(|()| driver.into_disk().close()).map_err(Halt::Disk)?;
                 return Ok(Ended::Stopped);
             }
             Ok(result) = &mut snapshot_ready => {
@@ -393,7 +434,7 @@ fn observe(driver: &Driver<NodeDisk, NodeKeys>, status: &StatusHandle, snapshot:
 
 fn publish(
     driver: &Driver<NodeDisk, NodeKeys>,
-    supported: Protocol,
+    (supported, &LedgerSummary { policy, newer_power, .. }): (Protocol, &LedgerSummary),
     network: &NetworkHandle,
     status: &StatusHandle,
     metrics: &ConsensusMetrics,
@@ -405,8 +446,6 @@ fn publish(
     metrics.finalized_height.set(anchor.height().0.cast_signed());
     metrics.view.set(core.view().0.cast_signed());
     metrics.unordered_batches.set((driver.unordered_batches() as u64).cast_signed());
-    let newer = Version(supported.version().0.saturating_add(1));
-    let newer_power = driver.disk().power_signalling(newer);
     metrics.protocol_version.set(i64::from(core.config().protocol.version().0));
     metrics.supported_version.set(i64::from(supported.version().0));
     metrics.newer_power.set(newer_power.cast_signed());
@@ -425,7 +464,7 @@ fn publish(
         status.protocol_version = core.config().protocol.version().0;
         status.supported_protocol_version = supported.version().0;
         status.newer_protocol_power = newer_power;
-        status.policy = Some(driver.disk().policy().into());
+        status.policy = Some(policy.into());
         status.total_power = core.config().validators.total().0;
         status.power = core.config().me.and_then(|me| core.config().validators.power(me)).map_or(0, |power| power.0);
         status.set_sync_state(assessment.sync_state);

@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 
 use bizra_driver::{Input, Unverified};
 use bizra_simplex::types::{Epoch, ValidatorIndex};
-use bizra_transaction::ChainId;
 
 use crate::mempool::PayloadVerifier;
 use crate::supervision;
@@ -38,13 +37,12 @@ pub(super) struct Verifier {
 impl Verifier {
     /// Starts the thread, which sends its results to `answers`.
     pub(super) fn start(
-        chain: ChainId,
+        verifier: PayloadVerifier,
         answers: tokio::sync::mpsc::UnboundedSender<Input>,
     ) -> std::io::Result<(Self, JoinHandle<()>)> {
         // Unbounded, but only the driver sends, and it caps each origin's batches that are being verified or unordered.
         let (sender, receiver) = mpsc::channel::<Unverified>();
         let thread = supervision::permanent_thread("verifier", move || {
-            let verifier = PayloadVerifier::new(chain);
             let mut waiting = Waiting::default();
             while let Some(batches) = gather(&mut waiting, &receiver) {
                 let payloads: Vec<_> = batches.iter().map(|it| (it.batch.payload.clone(), it.protocol)).collect();

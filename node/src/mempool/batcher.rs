@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use super::admission::{Admission, Checks, Verdict};
 use super::answers::Answers;
 use super::intake::{Intake, Item, ROUND_MAX, Selection};
+use super::key_cache::KeyCache;
 use super::pending::{self, Doubt};
 use super::pool::{Input, Request, Shared};
 use super::rejection::Rejection;
@@ -90,7 +91,7 @@ pub(super) struct Batcher {
 }
 
 impl Batcher {
-    pub(super) fn new(shared: Arc<Shared>, outbound: mpsc::Sender<PackedBatch>) -> Self {
+    pub(super) fn new(shared: Arc<Shared>, outbound: mpsc::Sender<PackedBatch>, keys: Arc<KeyCache>) -> Self {
         let answers = Answers::new(shared.metrics.clone(), shared.ledger.clone());
         Self {
             shared,
@@ -102,7 +103,7 @@ impl Batcher {
             stalled: VecDeque::new(),
             batch_due: Instant::now(),
             released_at: Instant::now(),
-            signatures: SignatureChecker::default(),
+            signatures: SignatureChecker { keys },
             checks_time: Duration::ZERO,
         }
     }

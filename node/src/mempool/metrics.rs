@@ -9,6 +9,7 @@ pub struct TransactionMetrics {
     pub(super) admitted: IntCounter,
     pub(super) rejected: IntCounterVec,
     pending: IntGauge,
+    pub(super) cached_keys: IntGauge,
     pub(super) released: IntCounter,
     pub(super) verified_at_once: Histogram,
     pub(super) verify_seconds: Histogram,
@@ -36,6 +37,10 @@ impl TransactionMetrics {
                 &["reason"],
             )?,
             pending: IntGauge::new("bizra_transaction_pending", "Admitted transactions that are not finalized yet.")?,
+            cached_keys: IntGauge::new(
+                "bizra_transaction_cached_keys",
+                "Senders' keys that are cached in decompressed form.",
+            )?,
             released: IntCounter::new(
                 "bizra_transaction_released_total",
                 "Admitted transactions dropped because their expiry height or the time limit passed.",
@@ -66,6 +71,7 @@ impl TransactionMetrics {
         registry.register(Box::new(metrics.admitted.clone()))?;
         registry.register(Box::new(metrics.rejected.clone()))?;
         registry.register(Box::new(metrics.pending.clone()))?;
+        registry.register(Box::new(metrics.cached_keys.clone()))?;
         registry.register(Box::new(metrics.released.clone()))?;
         Ok(metrics)
     }

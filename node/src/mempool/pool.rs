@@ -16,6 +16,7 @@ use super::answers::Reply;
 use super::batcher::{Batcher, PackedBatch};
 use super::events::{EventSink, Naming, StreamEvent, StreamEvents, UNREAD_EVENTS_TOTAL_MAX, event_channel};
 use super::intake::{Origin, Permit, REQUESTS_TRANSACTIONS_MAX};
+use super::key_cache::KeyCache;
 use super::metrics::TransactionMetrics;
 use super::pending::{self, FinalityWaiter, Notices, PendingSet};
 use super::rejection::Rejection;
@@ -130,6 +131,7 @@ impl TransactionPool {
     pub fn start(
         (chain, domains): (ChainId, VoteDomains),
         ledger: LedgerReader,
+        keys: Arc<KeyCache>,
         Outlets { consensus, relay }: Outlets,
         (role, protocol): (watch::Receiver<Role>, watch::Receiver<Protocol>),
         metrics: TransactionMetrics,
@@ -148,7 +150,7 @@ impl TransactionPool {
             is_volume_low: AtomicBool::new(false),
             relay,
         });
-        let thread = AdmissionThread::start(Batcher::new(shared.clone(), consensus))
+        let thread = AdmissionThread::start(Batcher::new(shared.clone(), consensus, keys))
             .map_err(|error| StorageError::Failed(format!("cannot start the admission thread: {error}")))?;
         let admission = Arc::new(thread);
         let capacity = Arc::new(Semaphore::new(QUEUED_TRANSACTIONS_MAX));

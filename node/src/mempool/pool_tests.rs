@@ -100,6 +100,7 @@ fn world_of(capacity: usize, accounts: &[Address], policy: Policy) -> World {
     let pool = TransactionPool::start(
         (chain(), Arc::new(|_| GENESIS_HASH)),
         LedgerReader::new(database.clone()),
+        Arc::default(),
         Outlets { consensus: sender, relay },
         (follows, protocol.subscribe()),
         metrics,

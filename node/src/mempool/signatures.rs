@@ -8,7 +8,7 @@
 //! zebra also uses. Single signatures, such as those of a failed batch, are verified by zebra itself.
 
 use std::collections::hash_map::Entry;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Arc;
 
 use ahash::{HashMap, HashMapExt as _};
 use bizra_transaction::{Address, Debit, Transaction};
@@ -19,7 +19,7 @@ use curve25519_dalek::traits::{IsIdentity as _, VartimeMultiscalarMul as _};
 use ed25519_zebra::{Signature, VerificationKey};
 use sha2::{Digest as _, Sha512};
 
-use crate::generations::Generations;
+use super::key_cache::KeyCache;
 use crate::parallel;
 
 /// Maximum signatures per equation. Only a backlog produces this many, and larger sets gain little.
@@ -32,11 +32,7 @@ const SIGNATURES_PER_CORE_MIN: usize = 256;
 /// an invalid signature to a few times that of a valid one.
 const PIECE: usize = 32;
 
-/// Maximum cached decompressed keys, about 200 bytes each. Bounds the memory that an attacker with many keys can pin.
-/// With more senders, verification costs the same as without the cache.
-const KEYS_MAX: usize = 65_536;
-
-/// A signature prepared for verification, with all message-dependent values computed.
+/// A signature with its key and its message.
 #[derive(Clone, Debug)]
 pub(super) struct Item<'a> {
     /// The position of its transaction in the round or the payload.
@@ -44,21 +40,19 @@ pub(super) struct Item<'a> {
     sender: [u8; 32],
     signature: [u8; 64],
     message: [&'a [u8]; 2],
-    /// k = SHA-512(R ‖ A ‖ message) mod ℓ.
-    challenge: Scalar,
 }
 
 impl<'a> Item<'a> {
     /// Prepares every signature of the transaction at `place`.
     pub(super) fn all<A: Debit>(transaction: &Transaction<'a, A>, place: usize) -> impl Iterator<Item = Self> {
         let message = transaction.signed_message();
-        transaction.signatures().map(move |(Address(sender), signature)| {
-            let mut hash = Sha512::new_with_prefix(commitment(&signature)).chain_update(sender);
-            for part in message {
-                hash.update(part);
-            }
-            Self { place, sender, signature, message, challenge: Scalar::from_hash(hash) }
-        })
+        transaction.signatures().map(move |(Address(sender), signature)| Self { place, sender, signature, message })
+    }
+
+    /// k = SHA-512(R ‖ A ‖ message) mod ℓ.
+    fn challenge(&self) -> Scalar {
+        let hash = Sha512::new_with_prefix(commitment(&self.signature)).chain_update(self.sender);
+        Scalar::from_hash(self.message.iter().fold(hash, Sha512::chain_update))
     }
 }
 
@@ -72,15 +66,10 @@ fn response(signature: &[u8; 64]) -> Option<Scalar> {
     Scalar::from_canonical_bytes(std::array::from_fn(|index| signature[32 + index])).into()
 }
 
-/// Verifies signatures and caches the senders' decompressed keys. Each verifying thread has its own instance.
+/// Verifies signatures with the help of a cache of keys.
+#[derive(Default)]
 pub(super) struct SignatureChecker {
-    keys: Mutex<Generations<[u8; 32], EdwardsPoint>>,
-}
-
-impl Default for SignatureChecker {
-    fn default() -> Self {
-        Self { keys: Mutex::new(Generations::new(KEYS_MAX)) }
-    }
+    pub(super) keys: Arc<KeyCache>,
 }
 
 impl SignatureChecker {
@@ -98,11 +87,11 @@ impl SignatureChecker {
         let capacity = 2 * items.len() + 1;
         let (mut scalars, mut points) = (Vec::with_capacity(capacity), Vec::with_capacity(capacity));
         let mut senders: HashMap<[u8; 32], usize> = HashMap::with_capacity(capacity / 2);
-        let mut base = Scalar::ZERO;
-        for Item { sender, signature, challenge, .. } in items {
+        let (mut base, mut uncached) = (Scalar::ZERO, Vec::new());
+        for item @ Item { sender, signature, .. } in items {
             let commitment = CompressedEdwardsY(commitment(signature)).decompress();
             let (Some(commitment), Some(response)) = (commitment, response(signature)) else { return false };
-            let coefficient = coefficients.next();
+            let (coefficient, challenge) = (coefficients.next(), item.challenge());
             base -= coefficient * response;
             match senders.entry(*sender) {
                 // Several signatures of one sender share the term of its key.
@@ -112,7 +101,9 @@ impl SignatureChecker {
                     }
                 }
                 Entry::Vacant(place) => {
-                    let Some(key) = self.key(place.key()) else { return false };
+                    let decompress =
+                        || CompressedEdwardsY(*sender).decompress().inspect(|key| uncached.push((*sender, *key)));
+                    let Some(key) = self.keys.get(sender).or_else(decompress) else { return false };
                     place.insert(scalars.len());
                     scalars.push(coefficient * challenge);
                     points.push(key);
@@ -123,17 +114,11 @@ impl SignatureChecker {
         }
         scalars.push(base);
         points.push(ED25519_BASEPOINT_POINT);
-        EdwardsPoint::vartime_multiscalar_mul(&scalars, &points).mul_by_cofactor().is_identity()
-    }
-
-    fn key(&self, bytes: &[u8; 32]) -> Option<EdwardsPoint> {
-        let keys = || self.keys.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = keys().get(bytes) {
-            return Some(known);
+        let holds = EdwardsPoint::vartime_multiscalar_mul(&scalars, &points).mul_by_cofactor().is_identity();
+        if holds {
+            self.keys.offer(&uncached);
         }
-        let key = CompressedEdwardsY(*bytes).decompress()?;
-        keys().offer(*bytes, key);
-        Some(key)
+        holds
     }
 
     /// Indices of the invalid signatures, ascending.

@@ -85,7 +85,7 @@ fn mixed_order(base: &[u8], key: u64, nonce: u64, key_torsion: usize, nonce_tors
     let public = (key * ED25519_BASEPOINT_POINT + EIGHT_TORSION[key_torsion]).compress().0;
     let commitment = (nonce * ED25519_BASEPOINT_POINT + EIGHT_TORSION[nonce_torsion]).compress().0;
     let unfinished = with(base, public, |_| [commitment, [0; 32]].concat().try_into().unwrap());
-    let response = nonce + item(&unfinished).challenge * key;
+    let response = nonce + item(&unfinished).challenge() * key;
     with(base, public, |_| [commitment, response.to_bytes()].concat().try_into().unwrap())
 }
 

@@ -4,12 +4,14 @@
 //! has passed is checked at execution against the block height.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use bizra_ledger::{LayoutError, Payload};
 use bizra_simplex::Protocol;
 use bizra_transaction::{AnyTransaction, ChainId, DecodeError};
 use bytes::Bytes;
 
+use super::key_cache::KeyCache;
 use super::signatures::{Item, SIGNATURES_AT_ONCE_MAX, SignatureChecker};
 
 /// Why a payload is invalid. Its origin signed it, so its origin is accountable.
@@ -63,7 +65,12 @@ pub struct PayloadVerifier {
 impl PayloadVerifier {
     /// A verifier for one chain.
     pub fn new(chain: ChainId) -> Self {
-        Self { chain, signatures: SignatureChecker::default() }
+        Self::with_keys(chain, Arc::default())
+    }
+
+    /// A verifier that shares its cache of keys.
+    pub fn with_keys(chain: ChainId, keys: Arc<KeyCache>) -> Self {
+        Self { chain, signatures: SignatureChecker { keys } }
     }
 
     /// Verifies payloads, each under the protocol of its batch's epoch, and returns the results in the same order. Up

@@ -9,7 +9,7 @@ mod storage;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bizra_driver::Versions;
+use bizra_driver::{Verification, Versions};
 use bizra_proto::exit::{ExitReason, Termination};
 use bizra_proto::v1::NodeStatus;
 use futures::future::OptionFuture;
@@ -26,6 +26,7 @@ use crate::backup::{Backfill, BackupSettings};
 use crate::configuration::Configuration;
 use crate::consensus::{Consensus, ConsensusError, Ended};
 use crate::event_store::{self, Lineage};
+use crate::mempool::KeyPreloader;
 use crate::monitoring::{MonitoringEndpoint, MonitoringListener, StatusHandle};
 use crate::p2p::{Network, TlsMaterial};
 use crate::peering::{Peering, PeeringTasks};
@@ -41,6 +42,8 @@ use crate::volume::detect_full_volume;
 pub struct NodeOptions {
     /// The protocol versions that it supports and votes for.
     pub versions: Versions,
+    /// When it verifies the transactions in batches. An archive always does.
+    pub verification: Verification,
     /// Where it writes a backup.
     pub backup: Option<BackupSettings>,
     /// The socket of `listen.monitoring`, if it is already bound.
@@ -49,7 +52,7 @@ pub struct NodeOptions {
 
 impl From<Versions> for NodeOptions {
     fn from(versions: Versions) -> Self {
-        Self { versions, backup: None, monitoring: None }
+        Self { versions, verification: Verification::AsValidator, backup: None, monitoring: None }
     }
 }
 
@@ -77,6 +80,7 @@ pub struct Node {
     status: StatusHandle,
     upkeep: Upkeep,
     pruner: Pruner,
+    preloader: KeyPreloader,
     supervisor: Supervisor,
     data_dir: PathBuf,
     /// The configuration, with the settings that were reloaded since the start.
@@ -105,9 +109,10 @@ impl Node {
     async fn start_parts(
         configuration: Configuration,
         configuration_file: &Path,
-        NodeOptions { versions, backup, monitoring }: NodeOptions,
+        NodeOptions { versions, verification, backup, monitoring }: NodeOptions,
         supervisor: Supervisor,
     ) -> Result<Self, Termination> {
+        crate::parallel::start();
         let (mut identity, signer) = Identity::load(&configuration)?;
         let (telemetry, metrics, monitoring) = Telemetry::start(&configuration, &identity, monitoring)?;
         let tls = load_tls(&configuration, &signer)?;
@@ -121,13 +126,24 @@ impl Node {
         let (admin, ports) = startup.bind(&peers, &upkeep).await?;
         let Peers { network, peering, active } = peers;
 
-        let (relaying, payloads) = startup.start_mempool(&network, &upkeep, metrics.transactions)?;
+        let sender_keys = startup.key_cache(&upkeep);
+        let (relaying, payloads, preloader) =
+            startup.start_mempool(&network, &upkeep, Arc::clone(&sender_keys), metrics.transactions)?;
         let (event_writer, event_log) = event_store::open(storage.database.clone(), Arc::new(storage.blocks.clone()))?;
         let event_log = event_log.with_lineage(Lineage::new(identity.genesis.hash, identity.restarts.branches()));
         let pruner =
             Pruner::start(retention, data_dir.clone(), metrics.pruning_failures).map_err(ConsensusError::from)?;
-        let owned =
-            ConsensusParts { signer, versions, store, event_writer, events, payloads, metrics: metrics.consensus };
+        let owned = ConsensusParts {
+            signer,
+            versions,
+            verification,
+            sender_keys,
+            store,
+            event_writer,
+            events,
+            payloads,
+            metrics: metrics.consensus,
+        };
         let consensus = startup.start_consensus(&relaying, &upkeep, owned).await?;
 
         let peering = peering.map(|peering| {
@@ -151,6 +167,7 @@ impl Node {
             status,
             upkeep,
             pruner,
+            preloader,
             supervisor,
             data_dir,
             active,
@@ -228,7 +245,7 @@ impl Node {
         }
         self.shutdown.send_replace(true);
         let Upkeep { backup, backfill, volume, archives } = self.upkeep;
-        let (consensus, threads) = (self.consensus, (backup, backfill, self.pruner, volume, archives));
+        let (consensus, threads) = (self.consensus, (backup, backfill, self.pruner, self.preloader, volume, archives));
         // Joining waits for the driver's current iteration, which may wait for the disk.
         let ended = tokio::task::spawn_blocking(move || {
             let ended = consensus.stop();

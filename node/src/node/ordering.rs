@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bizra_driver::{Fence, Versions};
+use bizra_driver::{Fence, Verification, Versions};
 use bizra_proto::exit::Termination;
 use bizra_proto::v1::{Freshness, NodeStatus};
 use bizra_simplex::{Protocol, Version};
@@ -12,10 +12,13 @@ use super::storage::Upkeep;
 use super::{Startup, follow};
 use crate::chain_store::ChainStore;
 use crate::configuration::SigningConfiguration;
-use crate::consensus::{Consensus, ConsensusMetrics, ConsensusSetup};
+use crate::consensus::{Consensus, ConsensusError, ConsensusMetrics, ConsensusSetup};
 use crate::event_store::EventWriter;
 use crate::identity::SignerFolder;
-use crate::mempool::{Outlets, PackedBatch, Role, TransactionMetrics, TransactionPool, VoteDomains};
+use crate::memory;
+use crate::mempool::{
+    KeyCache, KeyPreloader, Outlets, PackedBatch, Role, TransactionMetrics, TransactionPool, VoteDomains,
+};
 use crate::monitoring::freshness::is_stale;
 use crate::monitoring::status::readiness;
 use crate::p2p::{Network, NetworkEvent};
@@ -30,6 +33,8 @@ const PAYLOADS_WAITING_MAX: usize = 64;
 pub(super) struct ConsensusParts {
     pub(super) signer: SignerFolder,
     pub(super) versions: Versions,
+    pub(super) verification: Verification,
+    pub(super) sender_keys: Arc<KeyCache>,
     pub(super) store: ChainStore,
     pub(super) event_writer: EventWriter,
     pub(super) events: mpsc::Receiver<NetworkEvent>,
@@ -45,13 +50,21 @@ impl Startup<'_> {
         }
     }
 
-    /// Returns the pool with its two outlets: to the relay, and to consensus.
+    pub(super) fn key_cache(&self, upkeep: &Upkeep) -> Arc<KeyCache> {
+        // An archive that replays its history needs the spare memory for a second database.
+        let limit_bytes =
+            if upkeep.backfill.is_some() { Some(0) } else { memory::limit_bytes(memory::CGROUP.as_ref()) };
+        Arc::new(KeyCache::new(self.storage.ledger(), limit_bytes))
+    }
+
+    /// Returns the pool with its two outlets, to the relay and to consensus, and the thread that fills `keys`.
     pub(super) fn start_mempool(
         &self,
         network: &Network,
         Upkeep { volume, .. }: &Upkeep,
+        keys: Arc<KeyCache>,
         metrics: TransactionMetrics,
-    ) -> Result<(RelaySetup, mpsc::Receiver<PackedBatch>), Termination> {
+    ) -> Result<(RelaySetup, mpsc::Receiver<PackedBatch>, KeyPreloader), Termination> {
         let (identity, status) = (&self.identity, &self.telemetry.status);
         let (is_appointed, fence) = (identity.is_appointed(), self.fence());
         // Batches must be signed by a key in the validator set, and a node can join or leave the set while it runs.
@@ -63,6 +76,7 @@ impl Startup<'_> {
                 Err(_) => Role::Refuses,
             }
         });
+        let preloader = KeyPreloader::start(Arc::clone(&keys), role.clone(), &metrics).map_err(ConsensusError::from)?;
         let protocol = |status: &NodeStatus| Protocol::known(Version(status.protocol_version)).unwrap_or(Protocol::V1);
         let mode = (role, follow(status.clone(), protocol));
         let (restarts, genesis_hash) = (identity.restarts.consensus(), identity.genesis.hash);
@@ -70,11 +84,15 @@ impl Startup<'_> {
         let ((consensus, payloads), (relay, outgoing)) =
             (mpsc::channel(PAYLOADS_WAITING_MAX), mpsc::unbounded_channel());
         let (ledger, outlets) = (self.storage.ledger(), Outlets { consensus, relay });
-        let pool = TransactionPool::start((identity.chain, domains), ledger.clone(), outlets, mode, metrics)?;
+        let pool = TransactionPool::start((identity.chain, domains), ledger.clone(), keys, outlets, mode, metrics)?;
         pool.set_volume_low(volume.state().borrow().is_low);
         let current = follow(status.clone(), |status| status.freshness() == Freshness::Current);
         network.open_relay(relay_endpoint(pool.clone(), volume.state(), current, self.shutdown.subscribe()));
-        Ok((RelaySetup { pool, ledger, network: network.handle(), connector: network.connector(), outgoing }, payloads))
+        Ok((
+            RelaySetup { pool, ledger, network: network.handle(), connector: network.connector(), outgoing },
+            payloads,
+            preloader,
+        ))
     }
 
     /// Returns once the blocks that the previous process had executed are executed again.
@@ -82,8 +100,19 @@ impl Startup<'_> {
         &self,
         RelaySetup { pool, network, .. }: &RelaySetup,
         upkeep: &Upkeep,
-        ConsensusParts { signer, versions, store, event_writer, events, payloads, metrics }: ConsensusParts,
+        parts: ConsensusParts,
     ) -> Result<Consensus, Termination> {
+        let ConsensusParts {
+            signer,
+            versions,
+            verification,
+            sender_keys,
+            store,
+            event_writer,
+            events,
+            payloads,
+            metrics,
+        } = parts;
         let Self { configuration, identity, telemetry, storage, .. } = self;
         let (finality, origin, spans) = (pool.clone(), pool.clone(), telemetry.traces.clone());
         let setup = ConsensusSetup {
@@ -94,6 +123,8 @@ impl Startup<'_> {
             volume_id: configuration.volume_id.clone(),
             versions,
             fence: self.fence(),
+            verification: if configuration.is_archive() { Verification::Always } else { verification },
+            sender_keys,
             store,
             executed: Box::new(move |outcome: Arc<BlockOutcome>| {
                 finality.on_finalized(&outcome);

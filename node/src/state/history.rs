@@ -8,7 +8,6 @@
 use std::cmp::Ordering;
 
 use bizra_ledger::{Account, EntryKey};
-use bizra_simplex::block::CHECKPOINT_INTERVAL;
 
 use super::checkpoint::checkpoint_of;
 use super::record::{corrupt, numbered};
@@ -86,7 +85,7 @@ pub(super) fn log_key(height: u64) -> [u8; 9] {
 }
 
 /// Encodes the change log of one block.
-pub(super) fn encode_log(changes: &[Change]) -> Vec<u8> {
+pub(super) fn encode_log<'c>(changes: impl ExactSizeIterator<Item = &'c Change>) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(1 + changes.len() * (EntryKey::BYTES + 2 + Account::BYTES));
     bytes.push(VERSION);
     for change in changes {
@@ -171,6 +170,16 @@ pub(super) fn value_at(
     if height >= executed {
         return Ok(None);
     }
+    // Every block that is not sealed has a log. The logs are read first, because they may become history meanwhile.
+    let mut logged = None;
+    for changed in (height + 1..=executed).rev() {
+        let Some(log) = database.get(Family::Ledger, &log_key(changed))? else { break };
+        let change = decode_log(changed, &log)?.into_iter().find(|change| change.key == *key);
+        logged = change.map(|change| change.old).or(logged);
+        if changed == height + 1 {
+            return Ok(logged);
+        }
+    }
     for item in database.history_of(&key.0, checkpoint_of(height.saturating_add(1)))? {
         let (found, value) = item?;
         let changes = decode_history(split_history_key(&found)?.1, &value)?;
@@ -178,11 +187,5 @@ pub(super) fn value_at(
             return Ok(Some(old));
         }
     }
-    let last_checkpoint = executed - executed % CHECKPOINT_INTERVAL;
-    for logged in height.max(last_checkpoint) + 1..=executed {
-        if let Some(change) = read_log(database, logged)?.into_iter().find(|change| change.key == *key) {
-            return Ok(Some(change.old));
-        }
-    }
-    Ok(None)
+    Ok(logged)
 }

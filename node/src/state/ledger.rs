@@ -19,12 +19,12 @@ use bizra_transaction::{ChainId, TransactionId};
 
 use super::accounts::{self, Unwritten};
 use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, summary_key};
-use super::history::{Change, encode_log, log_key};
+use super::history::{encode_log, log_key};
 use super::metrics::LedgerMetrics;
 use super::record::{STATE_KEY, State, TransactionRecord, superseded_key, totals_key};
 use super::restart::LedgerRestart;
+use super::sealing::{BlockChanges, Sealer};
 use super::state_entries::StateEntries;
-use super::unsealed::Unsealed;
 use super::{failures, genesis, sealing};
 use crate::storage::{Database, Family, Slice, StorageError, Writes};
 
@@ -54,7 +54,7 @@ pub enum LedgerError {
     },
 }
 
-/// Maximum number of checkpoints kept in memory. It exceeds the number that one turn can execute.
+/// Maximum number of checkpoints kept in memory. It exceeds the number that one write can include.
 const CACHED_CHECKPOINTS_MAX: usize = 64;
 
 /// The ledger's state and the only writer of its families.
@@ -68,15 +68,10 @@ pub struct Ledger {
     pub(super) registry: Registry,
     /// The restarts of the chain, in order.
     pub(super) restarts: Arc<Vec<LedgerRestart>>,
-    /// The state commitment, excluding the totals and the recent block digests.
-    pub(super) unsealed: Unsealed,
-    /// Changes since the last checkpoint.
-    pub(super) changes: Vec<Change>,
+    sealer: Sealer,
     /// True if a transaction failed under an older protocol version recently enough that its receipt still blocks it.
     /// The database is checked only at startup, because later it may lack the latest blocks.
     old_failures: bool,
-    /// Merkle leaves of the blocks since the last checkpoint.
-    pub(super) leaves: Vec<Digest>,
     /// Digests of the most recent blocks, oldest first.
     pub(super) recent: VecDeque<Digest>,
     checkpoints: BTreeMap<u64, Checkpoint>,
@@ -139,7 +134,8 @@ impl Ledger {
         };
         metrics.executed_height.set(state.executed.cast_signed());
         failures::index(&database, state.executed)?;
-        let sealing::Recovered { unsealed, changes, leaves, recent } = sealing::recover(&database, state.executed)?;
+        let sealer = sealing::recover(&database, state.executed)?;
+        let recent = sealing::recent_blocks(&database, state.executed)?;
         Ok(Self {
             old_failures: failures::remain(&database, state.executed)?,
             entries: StateEntries::new(database.clone()),
@@ -150,9 +146,7 @@ impl Ledger {
             state,
             registry,
             restarts: Arc::default(),
-            unsealed,
-            changes,
-            leaves,
+            sealer,
             recent,
             checkpoints: BTreeMap::new(),
         })
@@ -163,7 +157,7 @@ impl Ledger {
         Height(self.state.executed)
     }
 
-    /// The commitment at an executed checkpoint height, even if its turn is not committed yet. Returns `None` for other
+    /// The commitment at an executed checkpoint height, even if it is not committed yet. Returns `None` for other
     /// heights, heights above the executed one, and pruned heights. The genesis commitment is zero because the genesis
     /// file defines that state.
     pub fn checkpoint(&self, height: u64) -> Result<Option<Checkpoint>, StorageError> {
@@ -172,6 +166,16 @@ impl Ledger {
         }
         let value = self.database.get(Family::Ledger, &checkpoint_key(height))?;
         value.map(|bytes| decode_checkpoint(height, &bytes)).transpose()
+    }
+
+    /// The sealer, which needs the changes that [`Self::execute_unsealed`] returns.
+    pub fn sealer(&self) -> &Sealer {
+        &self.sealer
+    }
+
+    /// Commitment to the state after the executed block, also between checkpoints. The sealer must have all blocks.
+    pub fn state_commitment(&self) -> Digest {
+        sealing::commitment(&self.sealer.lattice(), &self.state, &self.recent)
     }
 
     /// The validator set that the state at a cut-off height chose for the next epoch, or the genesis set at height 0.
@@ -220,6 +224,29 @@ impl Ledger {
         batches: &[Batch],
         writes: &mut Writes<'_>,
     ) -> Result<BlockOutcome, StorageError> {
+        let (outcome, changes) = self.execute_unsealed(block, batches, writes)?;
+        self.seal(changes, writes).map(|()| outcome)
+    }
+
+    /// Passes a block's changes to the sealer on this thread.
+    pub fn seal(&mut self, changes: BlockChanges, writes: &mut Writes<'_>) -> Result<(), StorageError> {
+        if let Some(checkpoint) = self.sealer.add(changes, writes)? {
+            self.checkpoints.insert(checkpoint.height.0, checkpoint);
+            if self.checkpoints.len() > CACHED_CHECKPOINTS_MAX {
+                self.checkpoints.pop_first();
+            }
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::execute`], but the caller passes the changes to the sealer. If `writes` includes the deferred
+    /// effects afterward, it must do so before the commit.
+    pub fn execute_unsealed(
+        &mut self,
+        block: &Block,
+        batches: &[Batch],
+        writes: &mut Writes<'_>,
+    ) -> Result<(BlockOutcome, BlockChanges), StorageError> {
         let _timer = self.metrics.execution_seconds.start_timer();
         let height = block.height.0;
         if Some(self.executed()) != block.height.previous() || batches.len() != block.batches.len() {
@@ -294,13 +321,11 @@ impl Ledger {
         let mut changes = Vec::with_capacity(accounts.touched().len());
         accounts::write(&accounts, writes, height, &mut changes)?;
         self.entries.write(writes, height, &mut changes)?;
-        self.unsealed.note(&changes);
-        let first_change = self.changes.len();
-        self.changes.extend(changes.into_iter().map(|(change, _)| change));
+        writes.put(Family::Ledger, &log_key(height), &encode_log(changes.iter().map(|(change, _)| change)))?;
         accounts::remember(&accounts, &mut self.unwritten);
         let hash = block.digest();
         let summary = BlockSummary::of(hash, &receipts);
-        self.leaves.push(BlockSummary::leaf(height, summary.transactions_root, summary.receipts_root));
+        let leaf = BlockSummary::leaf(height, summary.transactions_root, summary.receipts_root);
         self.recent.push_back(hash);
         if self.recent.len() > RECENT_BLOCKS as usize {
             self.recent.pop_front();
@@ -308,25 +333,18 @@ impl Ledger {
         writes.put(Family::Ledger, STATE_KEY, &state.encode())?;
         failures::mark_indexed(writes, height)?;
         writes.put(Family::Ledger, &summary_key(height), &summary.encode())?;
-        if self.registry.set_at_cutoff(height).is_some() {
+        let is_cutoff = self.registry.set_at_cutoff(height).is_some();
+        if is_cutoff {
             writes.put(Family::Ledger, &totals_key(height), &state.encode())?;
         }
         self.state = state;
         // The effects of an epoch's last block are not deferred. The light client link to the next epoch is written
         // with them. Startup also needs the validators of the last finalized block, and those that a restart names are
-        // known only after this block is executed.
-        if block.boundary.is_some() || self.restarts.iter().any(|restart| restart.height == height) {
+        // known only after this block is executed. A snapshot reads its cut-off from the database as soon as it sees it.
+        if is_cutoff || block.boundary.is_some() || self.restarts.iter().any(|restart| restart.height == height) {
             writes.include_deferred();
         }
-        if height.is_multiple_of(CHECKPOINT_INTERVAL) {
-            let checkpoint = self.seal(writes)?;
-            self.checkpoints.insert(height, checkpoint);
-            if self.checkpoints.len() > CACHED_CHECKPOINTS_MAX {
-                self.checkpoints.pop_first();
-            }
-        } else {
-            writes.put(Family::Ledger, &log_key(height), &encode_log(&self.changes[first_change..]))?;
-        }
+        let checkpoint = height.is_multiple_of(CHECKPOINT_INTERVAL).then(|| (state, self.recent.clone()));
 
         let skipped = skipped.into_iter().filter_map(|(place, id, reason)| {
             let Ordered { batch, offset, trace, bytes } = *transactions.get(place)?;
@@ -337,7 +355,7 @@ impl Ledger {
         let skipped: Vec<Skipped> = skipped.collect();
         self.observe(&receipts, skipped.len());
         self.metrics.accounts.set(account_count.unwrap_or_default().cast_signed());
-        Ok(BlockOutcome {
+        let outcome = BlockOutcome {
             height: block.height,
             hash,
             parent: block.parent,
@@ -349,7 +367,8 @@ impl Ledger {
             skipped_views,
             effects,
             reports,
-        })
+        };
+        Ok((outcome, BlockChanges { changes, leaf, checkpoint }))
     }
 
     /// Clears the unwritten effects once they are committed.

@@ -1,8 +1,8 @@
 //! The ledger state: accounts, receipts and totals. It changes only by executing finalized blocks in height order.
 //!
 //! This module owns the column families `Accounts`, `State`, `History`, `Transactions` and `Ledger`. Its input is
-//! finalized blocks with their batch bodies, passed to [`Ledger::execute`] on the driver thread. The resulting writes
-//! join the turn's writes and reach the disk with the next checkpoint. Its output is one [`BlockOutcome`] per block,
+//! finalized blocks with their batch bodies, passed to [`Ledger::execute`] on the executor thread. The resulting writes
+//! are readable at once, and reach the disk when the [`Sealer`] computes the next checkpoint. Its output is one [`BlockOutcome`] per block,
 //! and reads through [`LedgerReader`].
 
 mod accounts;
@@ -40,5 +40,5 @@ pub use reader::{AtHeight, LedgerReader, OwnerState, Totals};
 pub use rebuild::{Difference, Since, compare_ledgers, rebuild, rebuildable};
 pub use record::TransactionRecord;
 pub use restart::{LedgerRestart, RestartError};
-pub use sealing::{CommitmentError, verify_commitment};
+pub use sealing::{BlockChanges, CommitmentError, Sealer, verify_commitment};
 pub use snapshot::{Section, SnapshotItem, cutoffs_since, put_items, read_snapshot, recent_block, seal_snapshot};

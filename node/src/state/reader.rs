@@ -6,7 +6,6 @@ use bizra_ledger::{
 };
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
-use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::{Checkpoint, Turns};
 use bizra_transaction::{Address, AssetId, KeyList, TransactionId};
 
@@ -14,12 +13,9 @@ use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, summary
 use super::failures;
 use super::history;
 use super::pruning::oldest_retained;
-use super::record::{STATE_KEY, State, TransactionRecord};
+use super::record::{STATE_KEY, State, TransactionRecord, corrupt};
+use super::state_entries::StateEntries;
 use crate::storage::{Database, Family, Slice, StorageError};
-
-/// Maximum attempts of a read that races with the sealing of a checkpoint, which happens at most several times per
-/// second.
-const READ_ATTEMPTS: u32 = 16;
 
 /// The result of a query at a height.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -205,30 +201,23 @@ impl LedgerReader {
 
     /// An entry as of a height.
     fn entry(&self, key: &EntryKey, height: Option<u64>) -> Result<AtHeight<Option<Vec<u8>>>, StorageError> {
-        for _ in 0..READ_ATTEMPTS {
-            // The order of reads matters. The current value is at least as new as the requested height, and every later
-            // change is in the logs, unless the logs become history in the meantime.
-            let before = self.totals()?.height;
-            let wanted = height.unwrap_or(before);
-            if wanted > before {
-                return Ok(AtHeight::Future { executed: before });
-            }
-            let now = match key.account() {
-                Some(address) => self.database.get(Family::Accounts, &address.0)?,
-                None => self.database.get(Family::State, &key.0)?,
-            };
-            let executed = self.totals()?.height;
-            let previous = history::value_at(&self.database, key, wanted, executed)?;
-            let oldest = oldest_retained(&self.database)?;
-            if wanted < oldest {
-                return Ok(AtHeight::Pruned { oldest });
-            }
-            if self.totals()?.height / CHECKPOINT_INTERVAL == executed / CHECKPOINT_INTERVAL {
-                let value = previous.map_or(now, |previous| previous.bytes().map(<[u8]>::to_vec));
-                return Ok(AtHeight::Found(value, wanted));
-            }
+        // The order of reads matters. The current value is at least as new as the requested height, and every later
+        // change is in the logs or in the history.
+        let before = self.totals()?.height;
+        let wanted = height.unwrap_or(before);
+        if wanted > before {
+            return Ok(AtHeight::Future { executed: before });
         }
-        Err(StorageError::Failed("the ledger changes faster than it can be read".to_owned()))
+        let now = match key.account() {
+            Some(address) => self.database.get(Family::Accounts, &address.0)?,
+            None => self.database.get(Family::State, &key.0)?,
+        };
+        let previous = history::value_at(&self.database, key, wanted, self.totals()?.height)?;
+        let oldest = oldest_retained(&self.database)?;
+        if wanted < oldest {
+            return Ok(AtHeight::Pruned { oldest });
+        }
+        Ok(AtHeight::Found(previous.map_or(now, |previous| previous.bytes().map(<[u8]>::to_vec)), wanted))
     }
 
     /// The oldest height that can be queried on this node.
@@ -242,7 +231,7 @@ impl LedgerReader {
         value.map(|bytes| BlockSummary::decode(&bytes)).transpose()
     }
 
-    /// The commitment at a checkpoint height. Returns `None` for other heights, unexecuted heights and pruned heights.
+    /// The commitment at a checkpoint height. Returns `None` for other heights, unsealed heights and pruned heights.
     pub fn checkpoint(&self, height: u64) -> Result<Option<Checkpoint>, StorageError> {
         let value = self.database.get(Family::Ledger, &checkpoint_key(height))?;
         value.map(|bytes| decode_checkpoint(height, &bytes)).transpose()
@@ -251,6 +240,23 @@ impl LedgerReader {
     /// Many accounts, in the order of the addresses.
     pub fn accounts(&self, addresses: &[Address]) -> Result<Vec<Account>, StorageError> {
         super::accounts::read(&self.database, addresses)
+    }
+
+    /// Whether each address is known to have an account, without reading the disk.
+    pub fn are_cached<'a>(&self, addresses: impl Iterator<Item = &'a [u8; 32]>) -> Vec<bool> {
+        self.database.are_cached(addresses)
+    }
+
+    /// Up to `limit` addresses that have an account, in ascending order from `first` on.
+    pub fn addresses(&self, first: Address, limit: usize) -> Result<Vec<Address>, StorageError> {
+        let view = self.database.view();
+        let address = |key: &[u8]| key.try_into().map(Address).map_err(|_| corrupt("the address of an account"));
+        view.scan(Family::Accounts, &first.0)?.take(limit).map(|entry| address(&entry?.0)).collect()
+    }
+
+    /// True if a block of this epoch must not report this consensus key any more (V7).
+    pub fn is_reported(&self, key: [u8; 32], epoch: u64) -> Result<bool, StorageError> {
+        bizra_ledger::is_reported(&StateEntries::new(self.database.clone()), key, epoch)
     }
 
     /// True if the address has a stake or a validator, which lets it send even if its account is empty.

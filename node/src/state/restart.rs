@@ -171,10 +171,14 @@ impl Ledger {
         Ok(())
     }
 
-    /// The validators of an epoch that a restart begins after the executed block.
+    /// The validators that a restart names after the executed block.
+    pub fn restarted_validators(&self) -> Result<Option<Arc<ValidatorSetRecord>>, RestartError> {
+        Ok(self.restart()?.map(|restart| Arc::new(restart.set(self.restarted_version(restart)))))
+    }
+
+    /// The same, if that restart begins this epoch.
     pub fn restarted_set(&self, epoch: u64) -> Result<Option<Arc<ValidatorSetRecord>>, RestartError> {
-        let Some(restart) = self.restart()?.filter(|restart| restart.epoch == epoch) else { return Ok(None) };
-        Ok(Some(Arc::new(restart.set(self.restarted_version(restart)))))
+        Ok(self.restarted_validators()?.filter(|set| set.epoch == epoch))
     }
 
     /// The protocol version of the epoch that ended stays in force. An epoch that was chosen but never began is

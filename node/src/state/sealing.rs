@@ -1,6 +1,7 @@
 //! Seals checkpoints: the net changes since the previous checkpoint become history and enter the commitment (H1, H2).
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bizra_ledger::{Account, Domain, EntryKey, LATTICE_BYTES, LtHash, RECENT_BLOCKS, merkle};
 use bizra_simplex::Checkpoint;
@@ -10,18 +11,38 @@ use bizra_transaction::Address;
 
 use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, encode_checkpoint, summary_key};
 use super::history::{Change, Value, log_key, read_log, write_history};
-use super::ledger::Ledger;
 use super::record::{LATTICE_KEY, STATE_KEY, State};
 use super::state_entries;
 use super::unsealed::Unsealed;
 use crate::storage::{Database, Family, StorageError, Writes};
 
-/// The data about blocks since the last checkpoint that the ledger needs at startup.
-pub(super) struct Recovered {
-    pub(super) unsealed: Unsealed,
-    pub(super) changes: Vec<Change>,
-    pub(super) leaves: Vec<Digest>,
-    pub(super) recent: VecDeque<Digest>,
+/// What an executed block contributes to its checkpoint.
+pub struct BlockChanges {
+    /// Each with its new value.
+    pub(super) changes: Vec<(Change, Value)>,
+    pub(super) leaf: Digest,
+    /// The totals and the recent block digests, if the block is at a checkpoint height.
+    pub(super) checkpoint: Option<(State, VecDeque<Digest>)>,
+}
+
+impl BlockChanges {
+    /// True if the block is at a checkpoint height.
+    pub fn is_checkpoint(&self) -> bool {
+        self.checkpoint.is_some()
+    }
+}
+
+/// Computes the checkpoints of one ledger. Clones share their state, so that another thread can do this work.
+#[derive(Clone)]
+pub struct Sealer(Arc<Mutex<Interval>>);
+
+/// The blocks since the last checkpoint.
+struct Interval {
+    /// The state commitment, excluding the totals and the recent block digests.
+    unsealed: Unsealed,
+    changes: Vec<Change>,
+    /// Their Merkle leaves.
+    leaves: Vec<Digest>,
 }
 
 /// Encodes the lattice lanes and the totals at their checkpoint.
@@ -60,7 +81,7 @@ pub(super) fn recent_blocks(database: &Database, height: u64) -> Result<VecDeque
 }
 
 /// Restores the ledger's in-memory sealing state from the database.
-pub(super) fn recover(database: &Database, executed: u64) -> Result<Recovered, StorageError> {
+pub(super) fn recover(database: &Database, executed: u64) -> Result<Sealer, StorageError> {
     let (lattice, State { executed: checkpoint, .. }) = read_lattice(database)?;
     if checkpoint != executed - executed % CHECKPOINT_INTERVAL {
         return Err(StorageError::Corrupt(format!(
@@ -81,31 +102,40 @@ pub(super) fn recover(database: &Database, executed: u64) -> Result<Recovered, S
         Ok((change.clone(), Value::entry(value)))
     };
     let unsealed = Unsealed::recover(lattice, &changes.iter().map(with_current_value).collect::<Result<Vec<_>, _>>()?);
-    Ok(Recovered { unsealed, changes, leaves, recent: recent_blocks(database, executed)? })
+    Ok(Sealer(Arc::new(Mutex::new(Interval { unsealed, changes, leaves }))))
 }
 
-impl Ledger {
-    /// Commitment to the state after the executed block, also between checkpoints.
-    pub fn state_commitment(&self) -> Digest {
-        commitment(&self.unsealed.lattice(), &self.state, &self.recent)
+impl Sealer {
+    fn interval(&self) -> MutexGuard<'_, Interval> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Seals the executed height, which must be a checkpoint height.
-    pub(super) fn seal(&mut self, writes: &mut Writes<'_>) -> Result<Checkpoint, StorageError> {
+    /// The hash over all entries after the last added block.
+    pub(super) fn lattice(&self) -> LtHash {
+        self.interval().unsealed.lattice()
+    }
+
+    /// Adds the next block. At a checkpoint height, it adds the history and the checkpoint to `writes`, which must
+    /// include the effects of the blocks up to this one and of no later block.
+    pub fn add(&self, block: BlockChanges, writes: &mut Writes<'_>) -> Result<Option<Checkpoint>, StorageError> {
+        let Interval { unsealed, changes, leaves } = &mut *self.interval();
+        unsealed.note(&block.changes);
+        changes.extend(block.changes.into_iter().map(|(change, _)| change));
+        leaves.push(block.leaf);
+        let Some((totals, recent)) = block.checkpoint else { return Ok(None) };
         writes.include_deferred();
-        let height = self.state.executed;
-        write_history(writes, height, &mut self.changes)?;
-        let lattice = self.unsealed.seal(&self.changes);
-        self.changes.clear();
-        for logged in height.saturating_sub(CHECKPOINT_INTERVAL) + 1..height {
+        let height = totals.executed;
+        write_history(writes, height, changes)?;
+        let lattice = unsealed.seal(changes);
+        changes.clear();
+        for logged in height.saturating_sub(CHECKPOINT_INTERVAL) + 1..=height {
             writes.delete(Family::Ledger, &log_key(logged))?;
         }
-        let receipts = merkle::root(&std::mem::take(&mut self.leaves));
-        let state = commitment(lattice, &self.state, &self.recent);
-        let checkpoint = Checkpoint { height: Height(height), state, receipts };
+        let receipts = merkle::root(&std::mem::take(leaves));
+        let checkpoint = Checkpoint { height: Height(height), state: commitment(lattice, &totals, &recent), receipts };
         writes.put(Family::Ledger, &checkpoint_key(height), &encode_checkpoint(&checkpoint))?;
-        writes.put(Family::Ledger, LATTICE_KEY, &encode_lattice(lattice, &self.state))?;
-        Ok(checkpoint)
+        writes.put(Family::Ledger, LATTICE_KEY, &encode_lattice(lattice, &totals))?;
+        Ok(Some(checkpoint))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Keeps the lattice hash over all entries up to date between two checkpoints (ADR 0068).
 //!
-//! Votes wait while a checkpoint is sealed, so each block does as much of the hashing as it can without waste. The
-//! result does not depend on when a value is hashed.
+//! Each block does as much of the hashing as it can without waste, so that a checkpoint is sealed soon and takes the
+//! cores only briefly. The result does not depend on when a value is hashed.
 
 use ahash::HashMap;
 use bizra_ledger::{EntryKey, LtHash};

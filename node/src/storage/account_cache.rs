@@ -26,7 +26,7 @@ fn cached_prefix(family: Family) -> Option<&'static [u8]> {
     }
 }
 
-/// Votes would wait while a single table of this size grows.
+/// Readers would wait while a single table of this size grows.
 const SHARDS: usize = 1_024;
 
 /// What a hash table with 2,048 buckets holds. All shards together hold 1.8 million entries in 100 MiB.
@@ -106,6 +106,12 @@ impl AccountCache {
 }
 
 impl Database {
+    /// Whether each account is in the cache. A cached account exists, and this never reads the disk.
+    pub fn are_cached<'k>(&self, addresses: impl Iterator<Item = &'k [u8; 32]>) -> Vec<bool> {
+        let deferred = self.deferred();
+        addresses.map(|address| deferred.cached(Family::Accounts, address).is_some()).collect()
+    }
+
     /// Fills the cache with one scan, which costs much less than the lookups of a node that catches up. It blocks
     /// readers and writers, so call it at startup.
     pub fn preload_accounts(&self) -> Result<(), StorageError> {

@@ -44,6 +44,35 @@ fn assert_has_the_turn(database: &Database) {
 }
 
 #[test]
+fn frozen_effects_stay_readable_and_are_written_in_order_without_later_ones() {
+    let folder = tempfile::tempdir().unwrap();
+    let database = Database::open(folder.path()).unwrap();
+    let defer = |family, key: &[u8], value: &[u8]| {
+        let mut writes = database.writes_deferring_effects();
+        writes.put(family, key, value).unwrap();
+        writes.commit_unsynced().unwrap();
+    };
+    with_a_turn(&database);
+    defer(Family::Ledger, b"log", b"until the checkpoint");
+    defer(Family::Ledger, b"totals", b"first");
+    let first = database.freeze_effects();
+    defer(Family::Ledger, b"totals", b"second");
+    let second = database.freeze_effects();
+    assert_has_the_turn(&database);
+    assert!(database.writes_with(second).commit_synced().is_err(), "the first generation is not written");
+
+    let mut writes = database.writes_with(first);
+    writes.delete(Family::Ledger, b"log").unwrap();
+    writes.commit_synced().unwrap();
+    assert_has_the_turn(&database);
+    assert_eq!(all(&database, Family::Ledger), [(b"totals".into(), b"second".into())]);
+    drop(database);
+    let database = Database::open(folder.path()).unwrap();
+    assert_has_the_turn(&database);
+    assert_eq!(all(&database, Family::Ledger), [(b"totals".into(), b"first".into())]);
+}
+
+#[test]
 fn deferred_effects_are_readable_at_once_and_a_crash_loses_only_them() {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path()).unwrap();

@@ -61,6 +61,11 @@ impl Family {
     /// Families from which pruning deletes keys, with the one that frees the most space first.
     pub(super) const PRUNED_BY_KEY: [Self; 4] = [Self::Batches, Self::Blocks, Self::Events, Self::Ledger];
 
+    /// True if some of the family's entries may be deferred effects.
+    pub(super) fn has_effects(self) -> bool {
+        self == Self::Transactions || Self::DEFERRED.contains(&self)
+    }
+
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Consensus => "consensus",

@@ -1,6 +1,5 @@
 //! The node's RocksDB database. Each module owns its column families and is their only reader and writer. A driver turn
-//! collects the writes of all modules into one atomic, synced batch. The effects of blocks are deferred to the batch of
-//! their checkpoint.
+//! writes one atomic, synced batch. The effects of blocks are deferred to the batch of their checkpoint.
 //!
 //! [`Database`] is the shared handle, and [`Family`] lists the column families. Write through a [`Writes`] batch. Read
 //! single keys from the handle, or take a [`View`] if several reads must see the same point in time.
@@ -53,7 +52,7 @@ use segments::{SEGMENTS, Segments};
 pub use space::{Footprint, Space};
 pub use view::{BorrowedEntry, Cursor, View};
 use writes::Effects;
-pub use writes::Writes;
+pub use writes::{FrozenEffects, Writes};
 
 /// Treats an incomplete last record of a log as a torn, unacknowledged write, and any other invalid record as
 /// corruption. RocksDB's default would silently discard everything after an invalid record.
@@ -143,7 +142,7 @@ impl Database {
         // RocksDB's text log would otherwise grow until the next restart.
         options.set_max_log_file_size(space.table_bytes() as usize);
         options.set_keep_log_file_num(4);
-        // Nearly all writes come from the driver, and concurrent writes would ignore the accounts' insert hints.
+        // Concurrent writes would ignore the accounts' insert hints.
         options.set_allow_concurrent_memtable_write(false);
         let horizons = Arc::new(Horizons::default());
         let cache = Cache::new_lru_cache(CACHE_BYTES);
@@ -215,7 +214,10 @@ impl Database {
 
     /// Reads one value.
     pub fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
-        if let Found::Here(value) = self.deferred().get(family, key) {
+        // The driver reads other families, and must not wait for the executor's lock.
+        if family.has_effects()
+            && let Found::Here(value) = self.deferred().get(family, key)
+        {
             return Ok(value.map(<[u8]>::to_vec));
         }
         if let Some(value) = self.unsorted(family, key)? {
@@ -280,7 +282,7 @@ impl Database {
     ) -> Result<impl Iterator<Item = Result<Entry, StorageError>> + 'a, StorageError> {
         let mode = rocksdb::IteratorMode::From(from, rocksdb::Direction::Forward);
         // Hold the lock until the iterator exists, so that no effects move to the database in between.
-        let deferred = self.deferred();
+        let deferred = family.has_effects().then(|| self.deferred());
         // Entries that are sorted in the meantime appear in both sources.
         let recent = if family == Family::Transactions { self.recent.sorted(from) } else { Vec::new() };
         let runs = (family == Family::History).then(|| Merged::read(&self.db, &self.db.snapshot())).transpose()?;
@@ -292,7 +294,8 @@ impl Database {
             let value = self.resolve(family, &key, value.into_vec())?;
             Ok((key, value.map(Vec::into_boxed_slice)))
         });
-        let all = merge(deferred.sorted(family, from).into_iter().map(Ok), written);
+        let unwritten = deferred.map(|deferred| deferred.sorted(family, from)).unwrap_or_default();
+        let all = merge(unwritten.into_iter().map(Ok), written);
         Ok(all.filter_map(|item| item.map(|(key, value)| Some((key, value?))).transpose()))
     }
 
@@ -389,6 +392,17 @@ impl Database {
     /// [`Writes::include_deferred`].
     pub fn writes_deferring_effects(&self) -> Writes<'_> {
         Writes::new(self, Effects::Deferred)
+    }
+
+    /// Separates the effects that are deferred now from later ones, so that another thread can write them. They stay
+    /// readable.
+    pub fn freeze_effects(&self) -> FrozenEffects {
+        FrozenEffects(self.deferred_mut().freeze())
+    }
+
+    /// Starts a set of writes that includes frozen effects. Commit them in the order in which they were frozen.
+    pub fn writes_with(&self, effects: FrozenEffects) -> Writes<'_> {
+        Writes::new(self, Effects::Frozen(effects))
     }
 }
 

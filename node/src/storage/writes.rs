@@ -1,14 +1,15 @@
 //! Atomic write batches. Writes are applied at commit, except block effects, which can be deferred to the next
 //! checkpoint.
 
+use std::sync::Arc;
+
 use rocksdb::{WriteBatch, WriteOptions};
 
-use super::deferred::{Slice, Update};
+use super::deferred::{Generation, Slice, Update};
 use super::recent::{self, Key as Id, Value as Receipt};
 use super::{Database, Family, Run, StorageError, failed};
 
 /// When effects of blocks go into the database.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effects {
     /// With all other writes. Only for databases or keys that have no deferred effects.
     Now,
@@ -16,7 +17,12 @@ pub(super) enum Effects {
     Deferred,
     /// With all other writes, together with all previously deferred effects.
     Due,
+    /// With all other writes, together with these effects. Later ones stay deferred.
+    Frozen(FrozenEffects),
 }
+
+/// The effects that were deferred when [`Database::freeze_effects`] was called.
+pub struct FrozenEffects(pub(super) Arc<Generation>);
 
 /// Writes to be applied together.
 pub struct Writes<'a> {
@@ -79,14 +85,20 @@ impl<'a> Writes<'a> {
 
     /// True if the family's writes wait in `updates`. Those that the cache needs always do.
     fn collects(&self, family: Family) -> bool {
-        Family::CACHED.contains(&family) || (self.effects != Effects::Now && Family::DEFERRED.contains(&family))
+        Family::CACHED.contains(&family)
+            || (!matches!(self.effects, Effects::Now) && Family::DEFERRED.contains(&family))
     }
 
     /// Commits the deferred effects of all executed blocks together with these writes.
     pub fn include_deferred(&mut self) {
-        if self.effects == Effects::Deferred {
+        if matches!(self.effects, Effects::Deferred) {
             self.effects = Effects::Due;
         }
+    }
+
+    /// True after [`Self::include_deferred`]. All frozen effects must then be written before the commit.
+    pub fn includes_deferred(&self) -> bool {
+        matches!(self.effects, Effects::Due)
     }
 
     /// Applies all writes atomically and returns when they are durable, except for deferred effects.
@@ -104,34 +116,38 @@ impl<'a> Writes<'a> {
         match effects {
             Effects::Now if updates.is_empty() => write(database, batch, &receipts, sync)?,
             Effects::Now => {
-                for of_family in updates.chunk_by(|one, next| one.0 == next.0) {
-                    append(database, &mut batch, of_family)?;
-                }
+                append_updates(database, &mut batch, &updates)?;
                 let mut deferred = database.deferred_mut();
                 write(database, batch, &receipts, sync)?;
                 deferred.cache(&updates);
             }
             Effects::Deferred => {
                 // Write the blocks and bodies before exposing the effects that derive from them.
-                write(database, batch, &[], sync)?;
+                if sync || !batch.is_empty() {
+                    write(database, batch, &[], sync)?;
+                }
                 if !updates.is_empty() || !receipts.is_empty() {
                     database.deferred_mut().extend(updates, receipts);
                 }
                 return Ok(());
             }
             Effects::Due => {
-                // Readers are blocked while effects move, or they would see a mix of values from before and after this
-                // turn. They do not wait for the disk sync.
+                // Readers are blocked, because they must not see these effects before the other writes. They do not
+                // wait for the disk sync.
                 let mut deferred = database.deferred_mut();
                 deferred.extend(updates, receipts);
-                for family in Family::DEFERRED {
-                    append(database, &mut batch, &deferred.take(family).collect::<Vec<_>>())?;
-                }
-                write(database, batch, &deferred.take_receipts(), false)?;
+                let generation = deferred.freeze();
+                check_order(deferred.is_oldest(&generation))?;
+                write_generation(database, batch, &generation, &[])?;
+                deferred.release_oldest();
                 drop(deferred);
-                if sync {
-                    database.db.flush_wal(true).map_err(failed)?;
-                }
+                sync.then(|| database.sync()).transpose()?;
+            }
+            Effects::Frozen(FrozenEffects(generation)) => {
+                check_order(database.deferred().is_oldest(&generation))?;
+                write_generation(database, batch, &generation, &updates)?;
+                database.deferred_mut().release_oldest();
+                sync.then(|| database.sync()).transpose()?;
             }
         }
         database.runs.merge_when_full(&database.db)?;
@@ -139,18 +155,51 @@ impl<'a> Writes<'a> {
     }
 }
 
+fn check_order(is_oldest: bool) -> Result<(), StorageError> {
+    is_oldest
+        .then_some(())
+        .ok_or_else(|| StorageError::Failed("the effects of earlier blocks are not written".to_owned()))
+}
+
+/// Writes a generation together with `batch`. The few `updates` replace its values.
+fn write_generation(
+    database: &Database,
+    mut batch: WriteBatch,
+    generation: &Generation,
+    updates: &[Update],
+) -> Result<(), StorageError> {
+    for family in Family::DEFERRED {
+        let replaced: Vec<&[u8]> =
+            updates.iter().filter(|update| update.0 == family).map(|update| &*update.1).collect();
+        append(database, &mut batch, family, generation.updates(family).filter(|(key, _)| !replaced.contains(key)))?;
+    }
+    append_updates(database, &mut batch, updates)?;
+    write(database, batch, &generation.receipts(), false)
+}
+
+fn append_updates(database: &Database, batch: &mut WriteBatch, updates: &[Update]) -> Result<(), StorageError> {
+    updates.chunk_by(|one, next| one.0 == next.0).try_for_each(|of_family| {
+        append(database, batch, of_family[0].0, of_family.iter().map(|(_, key, value)| (&**key, value.as_deref())))
+    })
+}
+
 /// Adds updates of one family to a batch. RocksDB inserts ascending keys much faster, so they are sorted by their first
 /// bytes. Updates of the same key keep their order.
-fn append(database: &Database, batch: &mut WriteBatch, updates: &[Update]) -> Result<(), StorageError> {
-    let Some((family, ..)) = updates.first() else { return Ok(()) };
-    let handle = database.family(*family)?;
-    let prefix = |(_, key, _): &Update| key.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
+fn append<'u>(
+    database: &Database,
+    batch: &mut WriteBatch,
+    family: Family,
+    updates: impl Iterator<Item = (&'u [u8], Option<&'u [u8]>)>,
+) -> Result<(), StorageError> {
+    let updates: Vec<_> = updates.collect();
+    let prefix = |(key, _): &(&[u8], _)| key.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
     let mut order: Vec<(u64, usize)> = updates.iter().map(prefix).zip(0..).collect();
     order.sort_unstable();
+    let handle = database.family(family)?;
     for (_, index) in order {
-        match &updates[index] {
-            (_, key, Some(value)) => batch.put_cf(handle, key, value),
-            (_, key, None) => batch.delete_cf(handle, key),
+        match updates[index] {
+            (key, Some(value)) => batch.put_cf(handle, key, value),
+            (key, None) => batch.delete_cf(handle, key),
         }
     }
     Ok(())

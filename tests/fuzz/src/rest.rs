@@ -82,6 +82,7 @@ fn edge() -> Result<Edge, Box<dyn std::error::Error>> {
     let pool = TransactionPool::start(
         (chain, Arc::new(|_| Digest::default())),
         reader.clone(),
+        Arc::default(),
         outlets,
         (role, protocol),
         metrics,

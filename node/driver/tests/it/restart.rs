@@ -168,7 +168,7 @@ impl Disk for MemoryDisk {
                 }
                 Change::HighestVote(key, vote) => drop(volume.highest.insert(key, vote)),
                 Change::Evidence(key, first, second) => panic!("{key:?} contradicts itself: {first:?} {second:?}"),
-                Change::Batch(..) | Change::Execute(..) | Change::Forget(_) => {}
+                Change::Batch(..) | Change::Forget(_) => {}
             }
         }
         Ok(())
@@ -250,6 +250,7 @@ impl World {
                 nodes: nodes.clone(),
                 restarts: restarts.clone(),
                 fence: Fence::Open,
+                verification: bizra_driver::Verification::AsValidator,
             };
             let started = Driver::start(settings, disk, OwnKey(index), Some(record), Millis(0), WALL);
             let (driver, output) = started.unwrap();
@@ -306,7 +307,10 @@ impl World {
             }
         };
         let Some((driver, ..)) = self.nodes.get_mut(&index) else { return };
-        let output = driver.turn(Millis(self.now), WALL + self.now, [input, Input::Tick]).unwrap();
+        // The volume counts a finalized block as executed and written.
+        let height = driver.core().anchor().height();
+        let inputs = [Input::Executed(height), Input::Sealed(height), input, Input::Tick];
+        let output = driver.turn(Millis(self.now), WALL + self.now, inputs).unwrap();
         self.send(index, output);
     }
 

@@ -155,6 +155,7 @@ fn start_with<K: Keys>(
         nodes,
         restarts: Restarts::default(),
         fence,
+        verification: bizra_driver::Verification::AsValidator,
     };
     let binding = Binding { genesis_hash: GENESIS, volume: Digest([1; 32]), public_key: [2; 32] };
     let file: Vec<_> = SigningRecord::create(&binding).into_iter().map(|(_, block)| block).collect();
@@ -315,8 +316,8 @@ fn fetched_batches_exceed_a_quota_by_one_block_and_only_while_it_may_become_fina
     let finalization = Input::Message(1, certificate_of(&rival, VoteKind::Finalize, [1, 2, 3]));
     let notarization = Input::Message(1, certificate_of(&child, VoteKind::Notarize, [1, 2, 3]));
     let blocks = [child, rival].map(|block| Input::Message(1, PeerMessage::Block(block)));
-    driver.turn(Millis(101), 0, [finalization, notarization].into_iter().chain(blocks)).unwrap();
-    assert_eq!(driver.executed(), Height(1));
+    let output = driver.turn(Millis(101), 0, [finalization, notarization].into_iter().chain(blocks)).unwrap();
+    assert_eq!(output.execute.len(), 1);
     assert_eq!(driver.unordered_batches(), UNORDERED_BATCHES_PER_ORIGIN_MAX + 1);
 }
 
@@ -329,7 +330,59 @@ fn the_bodies_of_a_finalized_block_are_accepted_beyond_the_quota() {
     let finalization = Input::Message(1, certificate_of(&block, VoteKind::Finalize, [1, 2, 3]));
     driver.turn(Millis(1), 0, [proposal(&block), finalization]).unwrap();
     offer(&mut driver, &body);
+    driver.turn(Millis(1), 0, [Input::Executed(Height(1))]).unwrap();
     assert_eq!(driver.executed(), Height(1));
+}
+
+/// D4: otherwise an origin could fill a slow executor's queue in addition to its quota.
+#[test]
+fn a_batch_counts_toward_its_quota_until_its_block_is_executed() {
+    let mut driver = flooded();
+    let block = first_block(&driver, 1, &[batch(0, Bytes::from_static(b"x"))]);
+    let finalization = Input::Message(1, certificate_of(&block, VoteKind::Finalize, [1, 2, 3]));
+    assert_eq!(driver.turn(Millis(1), 0, [proposal(&block), finalization]).unwrap().execute.len(), 1);
+    // By this time, the origin's rate allows another batch.
+    let next = || Input::Message(2, PeerMessage::Batch(batch(1 << 30, Bytes::from_static(b"y"))));
+    assert!(driver.turn(Millis(100), 0, [next()]).unwrap().verify.is_empty());
+    assert_eq!(driver.turn(Millis(100), 0, [Input::Executed(Height(1)), next()]).unwrap().verify.len(), 1);
+}
+
+/// The keys of a node that is not a validator.
+struct FullNodeKeys;
+
+impl Keys for FullNodeKeys {
+    fn public_key(&self) -> Option<PublicKey> {
+        Some(key(7))
+    }
+
+    fn sign(&self, _: &[u8]) -> Signature {
+        unreachable!("a full node signs nothing")
+    }
+
+    fn verify(&self, checks: &[(PublicKey, Vec<u8>, Signature)]) -> bool {
+        IndexKeys.verify(checks)
+    }
+}
+
+/// D5.
+#[test]
+fn a_full_node_neither_verifies_nor_serves_a_batch_until_a_quorum_certifies_it() {
+    for kind in [VoteKind::Notarize, VoteKind::Finalize] {
+        let mut driver = start_with(FullNodeKeys, Vec::new(), Protocol::LATEST, everybody(), Fence::Open).unwrap();
+        let body = batch(1, Bytes::from_static(b"x"));
+        let (digest, block) =
+            (body.digest(GENESIS), first_block(&validator(Vec::new()), 1, std::slice::from_ref(&body)));
+        let mut replies_after = |input| {
+            assert!(driver.turn(Millis(1), 0, [input]).unwrap().verify.is_empty());
+            let requests = [PeerMessage::FetchBatch(digest), PeerMessage::FetchHeld(vec![digest])];
+            let sends = driver.turn(Millis(1), 0, requests.map(|request| Input::Message(3, request))).unwrap().sends;
+            sends.into_iter().filter(|(to, _)| *to == Destination::One(3)).map(|(_, reply)| reply).collect::<Vec<_>>()
+        };
+        assert_eq!(replies_after(Input::Message(2, PeerMessage::Batch(body.clone()))), []);
+        assert_eq!(replies_after(proposal(&block)), []);
+        let certificate = Input::Message(1, certificate_of(&block, kind, [1, 2, 3]));
+        assert_eq!(replies_after(certificate), [PeerMessage::Batch(body), PeerMessage::Held(vec![digest])]);
+    }
 }
 
 /// R1, T3: the previous leader may have sent its block and its votes to everyone but the next leader, whose timeout

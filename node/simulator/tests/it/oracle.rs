@@ -111,7 +111,7 @@ fn a_valid_history_is_accepted() {
         fixture.vote(node as u16, 1, VoteKind::Notarize, block_digest(&block));
         fixture.vote(node as u16, 1, VoteKind::Finalize, block_digest(&block));
         fixture.commit(node, &block);
-        fixture.oracle.committed(2, node, &[Change::Execute(block.clone(), vec![batch.clone()])]);
+        fixture.oracle.executed(2, node, &block, std::slice::from_ref(&batch));
         fixture.oracle.promised(2, node, 1);
         fixture.oracle.restarted(3, node, (1, block_digest(&block)), 1);
     }
@@ -271,9 +271,9 @@ fn forged_double_and_invalid_payloads_are_found() {
         let second = Fixture::child(&first, 1, vec![digest]);
         fixture.commit(0, &first);
         fixture.commit(0, &second);
-        fixture.oracle.committed(1, 0, &[Change::Execute(first, vec![batch.clone()])]);
+        fixture.oracle.executed(1, 0, &first, std::slice::from_ref(&batch));
         let once = fixture.has_no_violations();
-        fixture.oracle.committed(1, 0, &[Change::Execute(second, vec![batch])]);
+        fixture.oracle.executed(1, 0, &second, &[batch]);
         (fixture, once)
     };
     let (fixture, once) = run(&[VALID_PAYLOAD, 1], true, false);

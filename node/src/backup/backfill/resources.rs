@@ -1,13 +1,10 @@
 //! Decides whether the node can spare the disk space and the memory for a second database.
 
-use std::fs;
 use std::path::Path;
 
 use super::BackfillError;
+use crate::memory;
 use crate::volume::Usage;
-
-/// Where a container finds its own control group (cgroup v2).
-pub(super) const CGROUP: &str = "/sys/fs/cgroup";
 
 /// The share of the volume that is left to the node, above its reserve. It is less than the headroom at which the
 /// operator expands a volume, so expansion comes first.
@@ -24,12 +21,9 @@ pub(super) fn check_volume(usage: Usage, needed_bytes: u64) -> Result<(), Backfi
     }
 }
 
-/// Fails if the control group is close to its limit. The page cache does not count, because the kernel reclaims it.
+/// Fails if the control group is close to its limit.
 pub(super) fn check_memory(cgroup: &Path) -> Result<(), BackfillError> {
-    let read = |file, prefix| -> Option<u64> {
-        fs::read_to_string(cgroup.join(file)).ok()?.lines().find_map(|line| line.strip_prefix(prefix))?.parse().ok()
-    };
-    match (read("memory.stat", "anon "), read("memory.max", "")) {
+    match (memory::anonymous_bytes(cgroup), memory::limit_bytes(cgroup)) {
         (Some(used_bytes), Some(limit_bytes)) if used_bytes > limit_bytes / 100 * MEMORY_PERCENT_MAX => {
             Err(BackfillError::Memory { used_bytes, limit_bytes })
         }
@@ -40,6 +34,8 @@ pub(super) fn check_memory(cgroup: &Path) -> Result<(), BackfillError> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+
+    use std::fs;
 
     use super::*;
     use crate::storage::Space;

@@ -1,0 +1,193 @@
+//! The executor thread applies finalized blocks to the ledger and publishes their receipts, so that votes do not wait
+//! for it (ADR 0084). It passes each block's changes to the sealer thread.
+//!
+//! A few blocks are sealed on this thread instead, because their effects must not be readable before they are written:
+//! a cut-off, and the last block of an epoch.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bizra_chain::Batch;
+use bizra_driver::{DiskError, Executable, Input};
+use bizra_ledger::ValidatorSetRecord;
+use bizra_proto::policy::Policy;
+use bizra_simplex::types::Height;
+use bizra_simplex::{Pace, Version};
+use tokio::sync::mpsc::UnboundedSender;
+
+use super::disk::disk_error;
+use super::metrics::ConsensusMetrics;
+use super::pacer::Pacer;
+use super::runtime::ConsensusError;
+use super::stage::{Failure, Stage};
+use crate::chain_store::ChainStore;
+use crate::snapshot::SnapshotMaker;
+use crate::state::{BlockChanges, BlockOutcome, RestartError};
+use crate::storage::FrozenEffects;
+
+/// Called with every executed block, in height order, after its effects are readable.
+pub type ExecutedBlocks = Box<dyn FnMut(Arc<BlockOutcome>) + Send>;
+
+/// What the driver needs from the ledger and cannot read from the database.
+#[derive(Clone, Default)]
+pub(super) struct LedgerSummary {
+    pub(super) policy: Policy,
+    /// Voting power in the latest computed set that signals a version that this node does not support (P1).
+    pub(super) newer_power: u64,
+    /// The pace of empty blocks (T5).
+    pub(super) pace: Pace,
+    /// The validators that the last restart names, once the block before it is executed (E6).
+    pub(super) restarted: Option<Arc<ValidatorSetRecord>>,
+}
+
+/// The summary after the last executed block.
+#[derive(Clone, Default)]
+pub(super) struct SharedSummary(Arc<Mutex<LedgerSummary>>);
+
+impl SharedSummary {
+    pub(super) fn lock(&self) -> MutexGuard<'_, LedgerSummary> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Dependencies of the executor.
+pub(super) struct ExecutorSetup {
+    pub(super) store: ChainStore,
+    pub(super) executed: ExecutedBlocks,
+    pub(super) maker: SnapshotMaker,
+    /// The lowest protocol version that this node does not support.
+    pub(super) newer_version: Version,
+    /// Receives the responses to the driver.
+    pub(super) inputs: UnboundedSender<Input>,
+    pub(super) metrics: ConsensusMetrics,
+}
+
+/// Blocks to execute, and whether the node is a validator. Only a validator chooses a pace.
+type Job = (Vec<Executable>, bool);
+
+/// A block's changes. At a checkpoint, they come with the effects to write.
+type SealerJob = (Height, BlockChanges, Option<FrozenEffects>);
+
+/// Handle to both threads. Dropping it waits for the queued blocks.
+pub(super) struct Executor {
+    stage: Stage<Job>,
+    failure: Failure,
+    pub(super) summary: SharedSummary,
+}
+
+impl Executor {
+    /// Starts the threads. Fails if a restart that follows the executed block contradicts the ledger.
+    pub(super) fn start(setup: ExecutorSetup) -> Result<Self, ConsensusError> {
+        let inputs = setup.inputs.clone();
+        let failure = Failure::new(inputs.clone());
+        let (sealer, database) = (setup.store.ledger().sealer().clone(), setup.store.database());
+        let seconds = setup.metrics.seal_seconds.clone();
+        let sealer = Stage::start("sealer", failure.clone(), move |(height, changes, effects): SealerJob| {
+            let Some(effects) = effects else {
+                return sealer.add(changes, &mut database.writes()).map(drop).map_err(disk_error);
+            };
+            let (_timer, mut writes) = (seconds.start_timer(), database.writes_with(effects));
+            sealer.add(changes, &mut writes).and_then(|_| writes.commit_synced()).map_err(disk_error)?;
+            // The receiver is gone if the node is stopping.
+            let _ = inputs.send(Input::Sealed(height));
+            Ok(())
+        })?;
+        let (summary, pacer) = (SharedSummary::default(), Pacer::new(setup.store.ledger().parameters().epoch_blocks));
+        let mut worker = Worker { setup, sealer, pacer, summary: summary.clone() };
+        worker.summarize().map_err(bizra_driver::Halt::Disk)?;
+        let stage = Stage::start("executor", failure.clone(), move |job| worker.run(job))?;
+        Ok(Self { stage, failure, summary })
+    }
+
+    /// Queues blocks. The driver limits their number.
+    pub(super) fn execute(&self, blocks: Vec<Executable>, is_validator: bool) -> Result<(), DiskError> {
+        if blocks.is_empty() { self.failure.check() } else { self.stage.submit((blocks, is_validator)) }
+    }
+
+    /// Waits until the queued blocks are executed.
+    pub(super) fn wait(&self) -> Result<(), DiskError> {
+        self.stage.wait()
+    }
+
+    /// Executes and seals the queued blocks, and stops both threads.
+    pub(super) fn finish(self) -> Result<(), DiskError> {
+        drop(self.stage);
+        self.failure.check()
+    }
+}
+
+struct Worker {
+    setup: ExecutorSetup,
+    sealer: Stage<SealerJob>,
+    pacer: Pacer,
+    summary: SharedSummary,
+}
+
+impl Worker {
+    fn run(&mut self, (blocks, is_validator): Job) -> Result<(), DiskError> {
+        blocks.iter().try_for_each(|executable| self.execute(executable))?;
+        let ledger = self.setup.store.ledger();
+        if is_validator && self.pacer.is_due(ledger.executed()) {
+            let pace = self.pacer.choose(ledger.executed(), &ledger.pending_changes().map_err(disk_error)?);
+            self.summary.lock().pace = pace;
+        }
+        Ok(())
+    }
+
+    fn execute(&mut self, Executable { block, batches }: &Executable) -> Result<(), DiskError> {
+        let (height, database) = (block.height, self.setup.store.database());
+        let mut writes = database.writes_deferring_effects();
+        let (outcome, changes) =
+            self.setup.store.apply_unsealed(&mut writes, block, batches, &[]).map_err(disk_error)?;
+        self.count_stored(batches);
+        if writes.includes_deferred() {
+            self.sealer.wait()?;
+            self.setup.store.seal(changes, &mut writes).and_then(|()| writes.commit_synced()).map_err(disk_error)?;
+            self.publish(outcome)?;
+            if self.setup.store.ledger().validators_at_cutoff(height.0).is_some() {
+                self.setup.maker.cutoff_executed();
+            }
+            self.respond(Input::Sealed(height));
+            return Ok(());
+        }
+        writes.commit_unsynced().map_err(disk_error)?;
+        self.publish(outcome)?;
+        let effects = changes.is_checkpoint().then(|| database.freeze_effects());
+        self.sealer.submit((height, changes, effects))
+    }
+
+    /// Tells clients and the driver about a block whose effects are readable.
+    fn publish(&mut self, outcome: BlockOutcome) -> Result<(), DiskError> {
+        let height = outcome.height;
+        (self.setup.executed)(Arc::new(outcome));
+        self.summarize()?;
+        self.respond(Input::Executed(height));
+        Ok(())
+    }
+
+    fn respond(&self, input: Input) {
+        // The receiver is gone if the node is stopping.
+        let _ = self.setup.inputs.send(input);
+    }
+
+    fn summarize(&self) -> Result<(), DiskError> {
+        let ledger = self.setup.store.ledger();
+        let restarted = ledger.restarted_validators().map_err(|error| match error {
+            RestartError::Storage(error) => disk_error(error),
+            error => DiskError::Restart(error.to_string()),
+        })?;
+        let newer_power = ledger.power_signalling(self.setup.newer_version.0);
+        let mut summary = self.summary.lock();
+        (summary.policy, summary.newer_power) = (ledger.policy(), newer_power);
+        summary.restarted = restarted.or(summary.restarted.take());
+        Ok(())
+    }
+
+    fn count_stored(&self, batches: &[Batch]) {
+        for batch in batches {
+            let set = self.setup.store.ledger().validators_of_epoch(batch.epoch.0);
+            let origin = set.as_ref().and_then(|set| set.members.get(usize::from(batch.origin.0)));
+            let owner = origin.map_or_else(|| "unknown".to_owned(), |member| member.owner.to_bech32m());
+            self.setup.metrics.stored_bytes.with_label_values(&[owner]).inc_by(batch.payload.len() as u64);
+        }
+    }
+}
