@@ -11,6 +11,7 @@ use bizra_simplex::types::{Digest, Epoch};
 use bizra_transaction::{Address, AnyAction, AnyTransaction, ChainId, Operation, TransactionId};
 use bytes::Bytes;
 
+use super::backlog::Route;
 use super::metrics::TransactionMetrics;
 use super::pending::{self, PendingSet};
 use super::rejection::Rejection;
@@ -50,6 +51,8 @@ pub(super) struct Validated {
     pub(super) expiry_height: u64,
     /// The finalized height at its checks.
     pub(super) checked_at: u64,
+    /// The checks assume [`Route::Direct`].
+    pub(super) route: Route,
 }
 
 /// The result of checking one transaction.
@@ -186,6 +189,7 @@ impl Checks<'_> {
             cost: transaction.cost(),
             expiry_height,
             checked_at: self.finalized_height,
+            route: Route::Direct,
         };
         Ok(Candidate { place, validated, transaction })
     }

@@ -110,7 +110,16 @@ impl Backlog {
     }
 }
 
-/// How full the backlog is.
+/// How a transaction has reached this node. Each route has its own limit on first transactions, so that neither can
+/// starve the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Route {
+    Direct,
+    /// From a full node.
+    Relayed,
+}
+
+/// How full the backlog is, for the transactions of one route.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Occupancy {
     pub(super) pending: usize,

@@ -11,7 +11,7 @@ use bizra_ledger::PayloadBuilder;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::admission::{Admission, Checks, Verdict};
+use super::admission::{Admission, Checks, Validated, Verdict};
 use super::answers::Answers;
 use super::intake::{Intake, Item, ROUND_MAX, Selection};
 use super::key_cache::KeyCache;
@@ -155,8 +155,9 @@ impl Batcher {
             Input::Request(Request { transactions, trace, reply, origin, permit }) => {
                 let count = transactions.len();
                 let submitted = transactions.into_iter().zip(self.answers.expect(reply, count));
-                let mut items: Vec<_> =
-                    submitted.map(|(bytes, answer)| Item { bytes, trace, answer, permit: None }).collect();
+                let mut items: Vec<_> = submitted
+                    .map(|(bytes, answer)| Item { bytes, trace, answer, route: origin.route(), permit: None })
+                    .collect();
                 if let Some(last) = items.last_mut() {
                     last.permit = permit;
                 }
@@ -249,9 +250,10 @@ impl Batcher {
         let verdicts = checks.run(&transactions, &shared.pending, &self.signatures);
         self.checks_time = start.elapsed();
         self.sequence(|sequencer, round| {
-            for (Item { bytes, trace, answer, .. }, verdict) in items.into_iter().zip(verdicts) {
+            for (Item { bytes, trace, answer, route, .. }, verdict) in items.into_iter().zip(verdicts) {
                 match verdict {
                     Verdict::Validated(validated, account) => {
+                        let validated = Validated { route, ..validated };
                         sequencer.place(Submission { bytes, trace, answer, validated }, &account, round);
                     }
                     Verdict::Final(id) => round.answers.answer_final(answer, id),

@@ -13,7 +13,7 @@ use bizra_transaction::{Address, AnyTransaction, TraceId};
 use bytes::Bytes;
 
 use super::answers::AnswerTo;
-use super::backlog::Occupancy;
+use super::backlog::{Occupancy, Route};
 
 /// Maximum weight of a round. Checking its signatures takes about 25 ms.
 pub(super) const ROUND_MAX: usize = 1_024;
@@ -38,6 +38,12 @@ pub(super) enum Origin {
     Relay(u64),
 }
 
+impl Origin {
+    pub(super) fn route(self) -> Route {
+        if let Self::Relay(_) = self { Route::Relayed } else { Route::Direct }
+    }
+}
+
 /// The queue capacity of a stream, or the share of a single request's client. It is released on drop.
 pub(super) type Permit = Box<dyn Send>;
 
@@ -46,6 +52,7 @@ pub(super) struct Item {
     pub(super) bytes: Bytes,
     pub(super) trace: TraceId,
     pub(super) answer: AnswerTo,
+    pub(super) route: Route,
     /// Held by the last transaction of a request.
     pub(super) permit: Option<Permit>,
 }
@@ -89,7 +96,7 @@ impl Intake {
     /// rest to the shortest ones. `slots_of` returns the slots that a sender holds.
     pub(super) fn select(
         &mut self,
-        occupancy: Occupancy,
+        occupancy: [Occupancy; 2],
         slots_of: impl Fn(&Address) -> usize,
         now: Instant,
     ) -> Selection {
@@ -99,7 +106,7 @@ impl Intake {
             in_round: HashMap::default(),
             selection: Selection::default(),
             weight: 0,
-            firsts: 0,
+            firsts: [0; 2],
             now,
         };
         let mut sources: Vec<_> = self.sources.iter_mut().collect();
@@ -125,28 +132,31 @@ impl Intake {
 
 /// Applies the senders' shares while a round is composed.
 struct Gate<F> {
-    occupancy: Occupancy,
+    occupancy: [Occupancy; 2],
     slots_of: F,
     in_round: HashMap<Address, usize>,
     selection: Selection,
-    /// The weight of the round so far, and of its transactions that may be their senders' first.
+    /// The weight of the round so far, and of its transactions that may be their senders' first, by route.
     weight: usize,
-    firsts: usize,
+    firsts: [usize; 2],
     now: Instant,
 }
 
 impl<F: Fn(&Address) -> usize> Gate<F> {
     /// Moves a source's transactions to the round, in order, until the round weighs `size` or one must wait.
     fn take(&mut self, origin: Origin, source: &mut Source, size: usize) {
-        let factor = if let Origin::Relay(_) = origin { RELAYED_LIMIT_FACTOR } else { 1 };
-        let Occupancy { limit, firsts_limit, .. } = self.occupancy;
-        let before = Occupancy { limit: limit * factor, firsts_limit: firsts_limit * factor, ..self.occupancy };
+        let route = origin.route();
+        let mut before = self.occupancy[route as usize];
+        if route == Route::Relayed {
+            before.limit *= RELAYED_LIMIT_FACTOR;
+            before.firsts_limit *= RELAYED_LIMIT_FACTOR;
+        }
         while self.weight < size
             && let Some(item) = source.items.front()
         {
             let weight = bizra_transaction::weight(&item.bytes);
             // Half a round gets half of the room for first transactions, however little that is.
-            let firsts = before.firsts + self.firsts * (ROUND_MAX / size);
+            let firsts = before.firsts + self.firsts[route as usize] * (ROUND_MAX / size);
             let after = Occupancy { pending: before.pending + self.weight, firsts, ..before };
             // Until the sender is known, any transaction may be its first.
             let mut is_first = true;
@@ -175,7 +185,7 @@ impl<F: Fn(&Address) -> usize> Gate<F> {
             }
             self.selection.round.extend(source.items.pop_front());
             self.weight += weight;
-            self.firsts += weight * usize::from(is_first);
+            self.firsts[route as usize] += weight * usize::from(is_first);
             source.served = self.now;
         }
     }
@@ -187,7 +197,13 @@ mod tests {
 
     fn items(request: u64, count: usize) -> Vec<Item> {
         let answer = |place| AnswerTo::Place { request, place };
-        let item = |place| Item { bytes: Bytes::new(), trace: TraceId::default(), answer: answer(place), permit: None };
+        let item = |place| Item {
+            bytes: Bytes::new(),
+            trace: TraceId::default(),
+            answer: answer(place),
+            route: Route::Direct,
+            permit: None,
+        };
         (0..count).map(item).collect()
     }
 
@@ -195,7 +211,8 @@ mod tests {
         items.iter().filter(|item| matches!(item.answer, AnswerTo::Place { request, .. } if request == wanted)).count()
     }
 
-    const IDLE: Occupancy = Occupancy { pending: 0, senders: 0, limit: 8_192, firsts: 0, firsts_limit: 1_280 };
+    const IDLE: [Occupancy; 2] =
+        [Occupancy { pending: 0, senders: 0, limit: 8_192, firsts: 0, firsts_limit: 1_280 }; 2];
 
     #[test]
     fn a_short_request_joins_the_next_round_and_only_the_largest_ones_overflow() {

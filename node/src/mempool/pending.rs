@@ -57,8 +57,8 @@ pub(super) struct PendingSet {
     weight: usize,
     /// The weight of the entries in the window.
     in_window: usize,
-    /// The weight of the first entries.
-    firsts: usize,
+    /// The weight of the first entries, by route.
+    firsts: [usize; 2],
     /// The last transaction that entered an empty window.
     probe: Option<TransactionId>,
     queue: FairQueue,
@@ -86,7 +86,7 @@ impl Default for PendingSet {
             entries: HashMap::default(),
             weight: 0,
             in_window: 0,
-            firsts: 0,
+            firsts: [0; 2],
             probe: None,
             queue: FairQueue::default(),
             parked: HashMap::default(),
@@ -101,9 +101,11 @@ impl Default for PendingSet {
 }
 
 impl PendingSet {
-    pub(super) fn occupancy(&mut self, now: Instant) -> Occupancy {
+    /// The occupancy for each route.
+    pub(super) fn occupancy(&mut self, now: Instant) -> [Occupancy; 2] {
         let (limit, firsts_limit) = (self.backlog.limit(now), self.backlog.firsts_limit(now));
-        Occupancy { pending: self.weight, senders: self.senders.active(), limit, firsts: self.firsts, firsts_limit }
+        let (pending, senders) = (self.weight, self.senders.active());
+        self.firsts.map(|firsts| Occupancy { pending, senders, limit, firsts, firsts_limit })
     }
 
     pub(super) fn len(&self) -> usize {
@@ -129,7 +131,7 @@ impl PendingSet {
         if self.in_window == 0 && self.queue.is_empty() {
             self.probe = Some(id);
         }
-        self.firsts += weight * usize::from(is_first);
+        self.firsts[validated.route as usize] += weight * usize::from(is_first);
         self.weight += weight;
         self.in_window += weight;
     }
@@ -192,7 +194,7 @@ impl PendingSet {
         let pending = self.entries.remove(id)?;
         let Validated { sender, nonce, weight, .. } = pending.validated;
         self.weight -= weight;
-        self.firsts -= weight * usize::from(pending.is_first);
+        self.firsts[pending.validated.route as usize] -= weight * usize::from(pending.is_first);
         self.senders.remove(&sender, nonce, nonce_used);
         if pending.in_window {
             self.in_window -= weight;
@@ -393,6 +395,7 @@ impl Drop for FinalityWaiter {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use crate::mempool::backlog::Route;
     use bizra_transaction::TraceId;
 
     fn id(number: u8) -> TransactionId {
@@ -403,7 +406,17 @@ mod tests {
 
     fn validated(nonce: u64, expiry_height: u64) -> Validated {
         let id = TransactionId::of(&nonce.to_be_bytes());
-        Validated { id, sender: SENDER, nonce, fee: 0, weight: 1, cost: Some(0), expiry_height, checked_at: 0 }
+        Validated {
+            id,
+            sender: SENDER,
+            nonce,
+            fee: 0,
+            weight: 1,
+            cost: Some(0),
+            expiry_height,
+            checked_at: 0,
+            route: Route::Direct,
+        }
     }
 
     fn doubted(set: &mut PendingSet) -> Vec<u64> {

@@ -97,7 +97,7 @@ async fn more_senders_than_the_chain_serves_wait_at_their_clients_and_a_short_re
     let keys: Vec<_> =
         (0..4_096_u32).map(|number| SigningKey::from(TransactionId::of(&number.to_be_bytes()).0)).collect();
     let addresses = keys.iter().map(|key| Address(VerificationKeyBytes::from(key).into()));
-    let mut world = world_of(1_024, &addresses.chain([address(1)]).collect::<Vec<_>>(), Policy::default());
+    let mut world = world_of(1_024, &addresses.chain([1, 2].map(address)).collect::<Vec<_>>(), Policy::default());
     let terms =
         Transfer { chain: chain(), nonce: 0, fee: 0, expiry_height: 99, recipient: address(9), amount: 0, memo: &[] };
     let mut streams = Vec::new();
@@ -112,6 +112,9 @@ async fn more_senders_than_the_chain_serves_wait_at_their_clients_and_a_short_re
     }
     assert_eq!(reasons(&world.pool, run(1, 0..1)).await, ["Busy"], "the chain is stalled");
     assert_eq!(pending(&world), limit);
+    let (mut relay, mut relayed) = world.pool.relayed_stream();
+    relay.submit(run(2, 0..1)).await.unwrap();
+    assert_eq!(results(&mut relayed, 1).await, [Ok(())], "full nodes have their own limit");
 
     let (mut honest, mut events) = world.pool.stream(TraceId::default(), Naming::ById);
     honest.submit(run(1, 0..1)).await.unwrap();
