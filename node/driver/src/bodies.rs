@@ -119,6 +119,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             return Ok(());
         }
         self.accept_times();
+        self.keep_notarized();
         let with = Some((self.data.version(), self.execution.sealed(), self.snapshot_root()?));
         if self.decided_with == with {
             return Ok(());

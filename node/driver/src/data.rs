@@ -226,18 +226,21 @@ impl BatchStore {
         }
     }
 
-    /// Removes and returns the batches beyond their origin's quota that none of the unfinalized `blocks` lists.
+    /// Removes the batches beyond their origin's quota that none of the unfinalized `blocks` lists, and returns those
+    /// that are stored.
     pub(crate) fn drop_surplus<'a>(&mut self, blocks: impl Iterator<Item = &'a Block>) -> Vec<Digest> {
         if self.surplus.is_empty() {
             return Vec::new();
         }
         let listed = ordered_by(blocks);
-        let is_unused = |digest: &&Digest| !listed.contains(digest) && self.held.contains_key(*digest);
-        let unused: Vec<Digest> = self.surplus.iter().filter(is_unused).copied().collect();
-        for digest in &unused {
-            self.version += 1;
-            self.forget(*digest);
-        }
+        let mut unused: Vec<Digest> = self.surplus.iter().filter(|digest| !listed.contains(digest)).copied().collect();
+        unused.retain(|&digest| {
+            if self.unpark(digest).is_some() {
+                self.discard(digest);
+            }
+            self.forget(digest).is_some()
+        });
+        self.version += unused.len() as u64;
         unused
     }
 

@@ -8,8 +8,8 @@ use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Digest, Epoch, Height, Millis, Signature, View};
 use bizra_simplex::{
-    Anchor, Block, Certificate, Config, ConflictingVotes, Effect, Event, Message, Pace, Protocol, Record, SignedVote,
-    State, Timing, Version, Vote, VoteKind, Want,
+    Anchor, Certificate, Config, ConflictingVotes, Effect, Event, Message, Pace, Protocol, Record, SignedVote, State,
+    Timing, Version, Vote, VoteKind, Want,
 };
 use bytes::Bytes;
 
@@ -247,8 +247,10 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let recovered = disk.recover()?;
         let last = &recovered.anchor.block;
         let queue = Execution::read_queue(&disk, recovered.executed, last.height)?;
-        // If the epoch's last block is final and the next validators are known, start directly in the next epoch.
-        let next = match settings.restarts.after(last) {
+        // Start in the next epoch if the effects of this one's last block are written. An earlier release may have
+        // entered it sooner, and left records of it.
+        let is_written = recovered.executed >= last.height || !recovered.records.is_empty();
+        let next = match settings.restarts.after(last).filter(|_| is_written) {
             Some(next) => epochs::rosters(next, &disk, &keys, &settings)?.map(|rosters| (next, rosters)),
             None => None,
         };
@@ -491,7 +493,6 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             Effect::Sign(vote) => self.turn.push_vote(vote),
             Effect::Persist(record) => {
                 self.note_nullification(&record);
-                self.keep_notarized(&record);
                 self.turn.persist(record);
             }
             Effect::Broadcast(Message::Certificate(certificate)) => {
@@ -674,6 +675,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
 #[cfg(test)]
 mod tests {
     use bizra_chain::Restart;
+    use bizra_simplex::Block;
 
     use super::*;
 

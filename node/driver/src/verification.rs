@@ -6,7 +6,6 @@
 use bizra_chain::Batch;
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::Digest;
-use bizra_simplex::{Record, VoteKind};
 
 use crate::driver::{Driver, Halt, Unverified, Verification};
 use crate::ports::{Change, Disk, Keys};
@@ -50,14 +49,12 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
     }
 
-    /// Keeps the parked batches of a notarized block, because owners may restart a halted chain from it (E6).
-    pub(crate) fn keep_notarized(&mut self, record: &Record) {
-        if let Record::Certificate(certificate) = record
-            && certificate.vote.kind == VoteKind::Notarize
-            && self.core.config().me.is_none()
-            && let Some(block) = self.core.block(certificate.vote.digest)
-        {
-            self.keep_certified(&block.batches.clone());
+    /// Keeps the parked batches of the notarized blocks, because owners may restart a halted chain from one (E6).
+    pub(crate) fn keep_notarized(&mut self) {
+        if self.core.config().me.is_none() {
+            let notarized = self.undecided.iter().filter(|(digest, _)| self.core.is_certified(**digest));
+            let batches: Vec<Digest> = notarized.flat_map(|(_, pending)| pending.block.batches.clone()).collect();
+            self.keep_certified(&batches);
         }
     }
 

@@ -300,7 +300,7 @@ impl Gateway {
     /// At most `limit` finalized blocks from `from` upwards; from the end of the chain if `from` is `None`.
     pub(super) async fn blocks(&self, from: Option<u64>, limit: u64) -> Result<Vec<FinalizedBlock>, QueryError> {
         self.read(move |gateway| {
-            let (Height(last), _) = gateway.blocks.finalized();
+            let (Height(last), _) = gateway.readable_tip()?;
             let first = from.unwrap_or_else(|| last.saturating_sub(limit.saturating_sub(1)));
             let end = first.saturating_add(limit).min(last.saturating_add(1));
             let oldest = gateway.ledger.oldest()?;
@@ -311,6 +311,13 @@ impl Gateway {
             (first..end).map_while(|height| gateway.find_block(height).transpose()).collect::<Result<_, _>>().map(Ok)
         })
         .await?
+    }
+
+    /// The last finalized block whose effects are readable. Clients never see a height that they cannot query.
+    fn readable_tip(&self) -> Result<(Height, Digest), StorageError> {
+        let (finalized, executed) = (self.blocks.finalized(), Height(self.ledger.totals()?.height));
+        let summary = if executed < finalized.0 { self.ledger.block_summary(executed.0)? } else { None };
+        Ok(summary.map_or(finalized, |summary| (executed, summary.hash)))
     }
 
     fn find_block(&self, height: u64) -> Result<Option<FinalizedBlock>, StorageError> {
@@ -335,7 +342,7 @@ impl Gateway {
     /// Returns the chain's identity and current position.
     pub(super) async fn chain(&self) -> Result<Chain, QueryError> {
         self.read(|gateway| {
-            let (height, hash) = gateway.blocks.finalized();
+            let (height, hash) = gateway.readable_tip()?;
             Ok(Chain {
                 id: gateway.chain.to_string(),
                 genesis_hash: gateway.genesis_hash,

@@ -170,16 +170,24 @@ pub(super) fn value_at(
     if height >= executed {
         return Ok(None);
     }
-    // Every block that is not sealed has a log. The logs are read first, because they may become history meanwhile.
+    if let Some(old) = replaced_after(database, key, height)? {
+        return Ok(Some(old));
+    }
+    // Every block that is not sealed has a log.
     let mut logged = None;
     for changed in (height + 1..=executed).rev() {
-        let Some(log) = database.get(Family::Ledger, &log_key(changed))? else { break };
+        let Some(log) = database.get(Family::Ledger, &log_key(changed))? else {
+            // The earlier logs may have become history only now.
+            return Ok(replaced_after(database, key, height)?.or(logged));
+        };
         let change = decode_log(changed, &log)?.into_iter().find(|change| change.key == *key);
         logged = change.map(|change| change.old).or(logged);
-        if changed == height + 1 {
-            return Ok(logged);
-        }
     }
+    Ok(logged)
+}
+
+/// The value that the first change above `height` in the history has replaced.
+fn replaced_after(database: &Database, key: &EntryKey, height: u64) -> Result<Option<Value>, StorageError> {
     for item in database.history_of(&key.0, checkpoint_of(height.saturating_add(1)))? {
         let (found, value) = item?;
         let changes = decode_history(split_history_key(&found)?.1, &value)?;
@@ -187,5 +195,5 @@ pub(super) fn value_at(
             return Ok(Some(old));
         }
     }
-    Ok(logged)
+    Ok(None)
 }

@@ -385,6 +385,26 @@ fn a_full_node_neither_verifies_nor_serves_a_batch_until_a_quorum_certifies_it()
     }
 }
 
+/// D4, D5: no verdict ever frees a parked batch, so a leader could otherwise add a block of garbage in each of its views.
+#[test]
+fn a_full_node_drops_the_parked_batches_beyond_a_quota_with_their_block() {
+    let mut driver = start_with(FullNodeKeys, Vec::new(), Protocol::LATEST, everybody(), Fence::Open).unwrap();
+    let push = |batch: &Batch| Input::Message(2, PeerMessage::Batch(batch.clone()));
+    let tiny = |sequence| batch(sequence, Bytes::from_static(b"x"));
+    driver.turn(Millis(1), 0, (0..UNORDERED_BATCHES_PER_ORIGIN_MAX as u64).map(|number| push(&tiny(number)))).unwrap();
+    let (surplus, leaders) = (tiny(1 << 30), validator(Vec::new()));
+    driver.turn(Millis(1), 0, [proposal(&first_block(&leaders, 1, std::slice::from_ref(&surplus)))]).unwrap();
+    driver.turn(Millis(1), 0, [push(&surplus)]).unwrap();
+    let hint = || Input::Message(3, PeerMessage::FetchHeld(vec![surplus.digest(GENESIS)]));
+    let fetch = (Destination::One(3), PeerMessage::FetchBatch(surplus.digest(GENESIS)));
+    assert!(!driver.turn(Millis(1), 0, [hint()]).unwrap().sends.contains(&fetch), "it is parked");
+
+    let rival = first_block(&leaders, 2, &[]);
+    let finalization = Input::Message(1, certificate_of(&rival, VoteKind::Finalize, [1, 2, 3]));
+    driver.turn(Millis(2), 0, [finalization, Input::Message(1, PeerMessage::Block(rival))]).unwrap();
+    assert!(driver.turn(Millis(3), 0, [hint()]).unwrap().sends.contains(&fetch));
+}
+
 /// R1, T3: the previous leader may have sent its block and its votes to everyone but the next leader, whose timeout
 /// can be shorter than the forwarding delay.
 #[test]

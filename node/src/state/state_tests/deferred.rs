@@ -53,6 +53,45 @@ fn a_crashed_process_resumes_at_the_checkpoint_and_reaches_the_same_state() {
     }
 }
 
+#[test]
+fn reads_are_right_while_the_sealer_lags_and_the_database_ends_up_the_same() {
+    let mut chain = world();
+    run_busy_chain(&mut chain, false);
+    let folder = tempfile::tempdir().unwrap();
+    let database = Database::open(folder.path()).unwrap();
+    let (mut ledger, reader) = (open_ledger(&database), LedgerReader::new(database.clone()));
+    let sealer = ledger.sealer().clone();
+    let seal = |(changes, effects): (_, Option<_>)| {
+        let mut writes = effects.map_or_else(|| database.writes(), |effects| database.writes_with(effects));
+        sealer.add(changes, &mut writes).unwrap();
+        writes.commit_unsynced().unwrap();
+    };
+    let (mut unsealed, mut longest_lag) = (std::collections::VecDeque::new(), 0);
+    for (block, batches) in &chain.executed {
+        let mut writes = database.writes_deferring_effects();
+        let (_, changes) = ledger.execute_unsealed(block, batches, &mut writes).unwrap();
+        if writes.includes_deferred() {
+            unsealed.drain(..).for_each(seal);
+            ledger.seal(changes, &mut writes).unwrap();
+            writes.commit_unsynced().unwrap();
+        } else {
+            writes.commit_unsynced().unwrap();
+            let effects = changes.is_checkpoint().then(|| database.freeze_effects());
+            unsealed.push_back((changes, effects));
+            unsealed.drain(..unsealed.len().saturating_sub(32)).for_each(seal);
+        }
+        longest_lag = longest_lag.max(unsealed.len());
+        verify_conservation(&database).unwrap();
+        for height in 0..=block.height.0 {
+            let account = |reader: &LedgerReader| reader.account(&address(6), Some(height)).unwrap();
+            assert_eq!(account(&reader), account(&chain.reader()), "at {height} of {}", block.height);
+        }
+    }
+    assert!(longest_lag > 16, "no checkpoint was frozen while later blocks were executed");
+    unsealed.drain(..).for_each(seal);
+    assert!(content(&database) == content(&chain.database));
+}
+
 /// E6: otherwise a starting node could not determine the validators of the following blocks.
 #[test]
 fn the_last_block_before_a_restart_is_written_at_once() {
