@@ -21,7 +21,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::read_models::own_address;
+use crate::{read_models::own_address, restart::sign_and_start};
 
 /// The most that a restore may lose, and the longest that it may take from a working cluster.
 const LOSS_MAX: Duration = Duration::from_secs(10);
@@ -37,14 +37,13 @@ enum Step {
     Prepare,
     Import,
     Recover,
-    Sign,
-    Start,
+    Wait,
 }
 
 impl Step {
     fn commands(self) -> Vec<String> {
         let mut blocks = commands(&fs::read_to_string(from_root("docs/backup.md")).unwrap());
-        assert_eq!(blocks.len(), 6, "{blocks:#?}");
+        assert_eq!(blocks.len(), 5, "{blocks:#?}");
         blocks.swap_remove(self as usize)
     }
 }
@@ -211,22 +210,11 @@ impl Chain {
         self.terminal.run_all(&Step::Recover.commands())
     }
 
-    /// Runs steps 3 and 4.
+    /// Runs step 3.
     fn restart(&mut self, printed: &str) {
-        let draft = printed[printed.find("bizra-node recover draft").unwrap()..].lines();
-        let draft: Vec<&str> = draft.take_while(|line| !line.is_empty() && !line.starts_with('[')).collect();
-        let drafted = self.terminal.shell.run(&format!("{} --output json", draft.join("\n")));
-        self.terminal.shell.run(&format!("HASH={}", between(&drafted, "\"hash\": \"", '"')));
-        self.terminal.run_all(&Step::Sign.commands());
-        // The page says to use the next number and to append it.
-        let name = format!("demo-restart-{}", self.restarts.len() + 1);
-        self.restarts.push(name.clone());
+        sign_and_start(&mut self.terminal.shell, &self.scenario.namespace, printed, &mut self.restarts);
         self.network["spec"]["restarts"] = json!(self.restarts);
-        let numbered = |command: &String| {
-            let listed = command.replace(r#"["demo-restart-1"]"#, &json!(self.restarts).to_string());
-            listed.replace("configmap demo-restart-1", &format!("configmap {name}"))
-        };
-        self.terminal.run_all(&Step::Start.commands().iter().map(numbered).collect::<Vec<_>>());
+        self.terminal.run_all(&Step::Wait.commands());
         self.terminal.shell.run("RESTARTS=\"$RESTARTS --restart-hash $HASH\"");
     }
 

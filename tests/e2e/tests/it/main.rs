@@ -25,6 +25,7 @@ mod recovery;
 mod regions;
 mod replacement;
 mod resilience;
+mod restart;
 mod rollback;
 mod security;
 mod startup;

@@ -19,7 +19,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::{changes::drain, mass_loss::restart_chain};
+use crate::{changes::drain, restart::restart_chain};
 
 type Outcome = Result<(), ScenarioError>;
 
@@ -260,7 +260,7 @@ async fn a_network_whose_volumes_all_have_new_pvcs_is_restored_by_the_commands_o
     let message = scenario.wait_condition(NETWORK, "Stalled", "QuorumLost", 120).await?;
     assert!(message.contains("kubectl bizra recover demo"), "{message}");
 
-    restart_chain(&scenario, "docs/restore.md");
+    restart_chain(&scenario);
     for node in active_nodes(&scenario).await? {
         scenario.wait_height(&node, 60, 60).await?;
         assert_eq!(scenario.block_hash(&node, 20).await?, hash, "{node}");
