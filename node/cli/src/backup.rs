@@ -143,7 +143,8 @@ pub struct RestoreArgs {
     /// Stop at the last certificate at or below this height, and discard the later blocks.
     #[arg(long, value_name = "HEIGHT")]
     until: Option<u64>,
-    /// Succeed without a change if the node already has blocks, however old. In a recovery, use `--recover`.
+    /// Succeed without a change if the node already has blocks, however old, unless they exceed `--until`. In a
+    /// recovery, use `--recover`.
     #[arg(long)]
     if_empty: bool,
     /// Recover a lost chain. If the node's database is behind the backup or beyond `--until`, as after a drill, move it

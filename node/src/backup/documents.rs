@@ -241,7 +241,28 @@ pub(super) async fn require_all_restarts(
     Err(BackupError::Incomplete(format!(
         "the backup continues after height {} under restart {} with hash {}. Anyone who can write to the bucket could \
          have made that document. If the owners confirm the hash, pass it with --restart-hash, or apply the document \
-         to the node (`recover apply`, or spec.restarts). Otherwise, pass --until {known_height} or less",
+         to the node (`recover apply`, or spec.restarts). If they do not, pass --until {known_height} or less to \
+         restore the chain without that restart",
         next.document.height, next.document.number, next.hash
     )))
+}
+
+/// Warns if a restart that the reader does not have would discard blocks up to `until`. The user has asked for them, so
+/// nothing here fails the restore.
+pub(super) async fn warn_of_discarded_blocks(
+    bucket: &Bucket,
+    genesis: &LoadedGenesis,
+    known: &PinnedRestarts,
+    until: u64,
+) {
+    for next in next_restarts(bucket, genesis, known).await.unwrap_or_default() {
+        if next.consensus.block.height.0 < until {
+            tracing::warn!(
+                "the backup has restart {} with hash {}; if the owners confirm it, the blocks above height {} are void",
+                next.document.number,
+                next.hash,
+                next.document.height
+            );
+        }
+    }
 }

@@ -218,8 +218,9 @@ impl<'a> Restore<'a> {
         documents::require_chain(bucket, genesis.hash).await?;
         let layout = Layout(genesis.hash);
         let extent = Extent::list(bucket, layout, restarts).await?;
-        if options.until.is_none_or(|until| until > extent.height) {
-            documents::require_all_restarts(bucket, genesis, restarts, extent.height).await?;
+        match options.until.filter(|until| *until <= extent.height) {
+            Some(until) => documents::warn_of_discarded_blocks(bucket, genesis, restarts, until).await,
+            None => documents::require_all_restarts(bucket, genesis, restarts, extent.height).await?,
         }
         Ok(Self { bucket, layout, chain, folders, options, progress, extent, lowest_end: None, defects: Vec::new() })
     }
