@@ -74,10 +74,7 @@ impl Execution {
 
     /// Resumes after the block at height `executed`, with the result of [`Self::read_queue`].
     pub(crate) fn recover(disk: &impl Disk, executed: Height, queue: VecDeque<Block>) -> Result<Self, DiskError> {
-        let checkpoint = match checkpoint_height(executed) {
-            Height(0) => Checkpoint::default(),
-            newest => disk.checkpoint(newest)?.unwrap_or_default(),
-        };
+        let checkpoint = read_checkpoint(disk, checkpoint_height(executed))?.unwrap_or_default();
         // The previous process may have ended before it had compared these.
         let mut uncompared = Vec::new();
         for height in executed.0.saturating_sub(UNSEALED_BLOCKS_MAX) + 1..=executed.0 {
@@ -204,7 +201,7 @@ impl Execution {
         if height == self.checkpoint.height {
             return Ok(Some(self.checkpoint));
         }
-        if height > self.sealed { Ok(None) } else { disk.checkpoint(height) }
+        if height > self.sealed { Ok(None) } else { read_checkpoint(disk, height) }
     }
 
     /// Returns true if a child of the block at height `parent` should not name this checkpoint yet.
@@ -223,6 +220,11 @@ impl Execution {
         }
         Ok(())
     }
+}
+
+/// The genesis file defines the first state, so headers have no commitment to it.
+fn read_checkpoint(disk: &impl Disk, height: Height) -> Result<Option<Checkpoint>, DiskError> {
+    if height == Height(0) { Ok(Some(Checkpoint::default())) } else { disk.checkpoint(height) }
 }
 
 /// Returns the height of the newest checkpoint at or below `height`.
