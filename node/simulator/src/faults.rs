@@ -141,6 +141,8 @@ faults! {
     SlowSnapshot = "slow_snapshot",
     /// A checkpoint was slow to seal on all nodes.
     SlowSeal = "slow_seal",
+    /// One node sealed a checkpoint long after the others.
+    LateSeal = "late_seal",
     /// A full node computed a wrong checkpoint.
     Divergence = "divergence",
     /// A Byzantine leader proposed many blocks at heights that no node has reached.

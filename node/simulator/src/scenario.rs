@@ -125,7 +125,23 @@ impl Scenario {
             let Self { schedule, byzantine, adopts_approval, .. } = scenario;
             schedule.blocks().is_some() && schedule.first() >= Protocol::V4 && byzantine.is_empty() && !adopts_approval
         };
-        (seed..u64::MAX).map(Self::new).find(admits_them).unwrap_or_else(|| Self::new(seed))
+        Self::first_from(seed, admits_them)
+    }
+
+    /// The first scenario from this seed on with faults, short views and no epochs, whose pauses only seals cause.
+    pub fn with_short_views(seed: u64) -> Self {
+        Self::first_from(seed, |Self { schedule, calm, byzantine, disruptions, .. }| {
+            schedule.blocks().is_none() && calm.delay_max <= 3 && byzantine.is_empty() && !disruptions.is_empty()
+        })
+    }
+
+    /// The first scenario from this seed on with a node that never votes.
+    pub fn with_permanent_full_node(seed: u64) -> Self {
+        Self::first_from(seed, |scenario| scenario.schedule.blocks().is_none() && scenario.full_nodes > 0)
+    }
+
+    fn first_from(seed: u64, is_wanted: impl Fn(&Self) -> bool) -> Self {
+        (seed..u64::MAX).map(Self::new).find(is_wanted).unwrap_or_else(|| Self::new(seed))
     }
 
     fn draw(seed: u64, steady_per_thousand: u64) -> Self {

@@ -18,6 +18,10 @@ use crate::world::World;
 /// The number of checkpoints per thousand that are slow to seal on all nodes.
 const SLOW_SEALS: u64 = 10;
 
+/// The same for one node alone, and for one that never votes.
+const LATE_SEALS: u64 = 10;
+const LATE_SEALS_OF_FULL_NODES: u64 = 300;
+
 /// The number of checkpoints per thousand that a node that never votes computes wrongly.
 const DIVERGENCES: u64 = 50;
 
@@ -85,9 +89,14 @@ impl World {
         let Some(height) = self.nodes[node].stages.to_seal.front().map(|effects| effects.height()) else { return };
         // Use a separate generator, so that all nodes draw the same values.
         let shared = &mut Random::new(self.scenario.seed ^ (height.0 << 32) ^ 0x5ea1_0000);
+        let own = &mut Random::new(self.scenario.seed ^ (height.0 << 32) ^ ((node as u64) << 56));
+        let late_seals = if self.scenario.schedule.ever(node) { LATE_SEALS } else { LATE_SEALS_OF_FULL_NODES };
         let delay = if self.has_faults() && shared.chance(SLOW_SEALS) && self.tolerates_lag(node) {
             self.faults.count(Fault::SlowSeal);
             shared.between(2_000, 8_000)
+        } else if self.has_faults() && own.chance(late_seals) {
+            self.faults.count(Fault::LateSeal);
+            own.between(300, 2_000)
         } else {
             let sealer = &self.nodes[node];
             let longest = if self.now < sealer.slow_until { sealer.slow_milliseconds } else { 20 };

@@ -123,6 +123,10 @@ fn violation_of(bug: Bug, seed: u64) -> Option<String> {
         _ if matches!(bug, Bug::ProbationUncapped | Bug::ProbationEndless) => {
             run_scenario(Scenario::with_dead_validators(seed * 100), Trace::Off).violations
         }
+        _ if bug == Bug::LagNotPaused => run_scenario(Scenario::with_short_views(seed * 100), Trace::Off).violations,
+        _ if bug == Bug::UnsealedCompared => {
+            run_scenario(Scenario::with_permanent_full_node(seed * 100), Trace::Off).violations
+        }
         0 => run_scenario(Scenario::new(seed), Trace::Off).violations,
         // Cycle through the attack strategies.
         8 => return pace::compare(seed / 16).violations().into_iter().next(),
