@@ -8,6 +8,8 @@
 # It consists of a few packages that apt downloads and verifies, and has no shell. BASE_IMAGE selects another base image
 # that buildah can reach.
 set -euo pipefail
+# The image runs without root, so its files must be readable by all.
+umask 022
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/../.." && pwd)
 cache=${BIZRA_CACHE:-$HOME/.cache/bizra}

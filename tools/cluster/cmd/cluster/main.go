@@ -45,6 +45,8 @@ Environment:
 func main() {
 	// Daemons outlive the caller, so they must not inherit its file descriptors (a script's lock, make's pipes).
 	_ = unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC) // best effort: needs Linux 5.11
+	// containerd applies the umask to a container's root directory, which users other than root must be able to enter.
+	unix.Umask(0o022)
 	if len(os.Args) > 1 && os.Args[1] == node.InitCommand {
 		fail(node.Init(os.Args[2:]))
 	}
