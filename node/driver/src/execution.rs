@@ -212,8 +212,12 @@ impl Execution {
     /// Compares the sealed checkpoints with those in executed headers. A difference means that this node computes a
     /// different state than a quorum, so it cannot be trusted.
     pub(crate) fn compare(&mut self, disk: &impl Disk) -> Result<(), Halt> {
-        let sealed = if planted(Bug::UnsealedCompared) { self.executed } else { self.sealed };
-        while let Some(named) = self.uncompared.pop_front_if(|named| named.height <= sealed) {
+        if planted(Bug::UnsealedCompared)
+            && let Some(named) = self.uncompared.pop_back_if(|named| named.height > self.sealed)
+        {
+            self.checkpoint = named;
+        }
+        while let Some(named) = self.uncompared.pop_front_if(|named| named.height <= self.sealed) {
             if self.checkpoint_at(disk, named.height)?.is_some_and(|own| own != named) {
                 return Err(Halt::Diverged(named.height));
             }

@@ -70,7 +70,7 @@ bugs! {
     LagNotPaused = "lag_not_paused",
     /// H1: a validator votes for a checkpoint that it has not sealed.
     VoteBeforeSeal = "vote_before_seal",
-    /// H1: a finalized header counts as compared although its checkpoint is not sealed.
+    /// H1: a node that has not sealed a checkpoint takes a finalized header's for its own.
     UnsealedCompared = "unsealed_compared",
     /// E2: an epoch starts before the effects of the previous one are written.
     EpochBeforeSeal = "epoch_before_seal",
