@@ -49,7 +49,7 @@ impl Workers {
         Self { cores, pool: (cores > 1).then(|| builder.build().ok()).flatten(), busy: AtomicUsize::new(0) }
     }
 
-    /// Reserves the caller's core and idle ones. A smaller piece often costs more per item, so it is not worth waiting for.
+    /// Reserves the caller's core and idle ones. Smaller pieces often cost more per item, so none waits for a core.
     fn reserve(&self, wanted: usize) -> Reservation<'_> {
         let granted = |busy: usize| wanted.min(self.cores.saturating_sub(busy)).max(1);
         let before = self.busy.update(Ordering::Relaxed, Ordering::Relaxed, |busy| busy + granted(busy));

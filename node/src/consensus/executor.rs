@@ -155,7 +155,7 @@ impl Worker {
         self.sealer.submit((height, changes, effects))
     }
 
-    /// Tells clients and the driver about a block whose effects are readable.
+    /// Reports a block whose effects are readable to clients and the driver.
     fn publish(&mut self, outcome: BlockOutcome) -> Result<(), DiskError> {
         let height = outcome.height;
         (self.setup.executed)(Arc::new(outcome));

@@ -12,6 +12,7 @@ mod pacer;
 mod record_file;
 mod runtime;
 mod stage;
+mod status;
 mod verifier;
 
 pub use executor::ExecutedBlocks;

@@ -9,29 +9,29 @@ use std::time::{Duration, Instant};
 use bizra_chain::{PublicKey, Restarts};
 use bizra_driver::signing_record::{Binding, SigningRecord};
 use bizra_driver::wire::PeerMessage;
-use bizra_driver::{DiskError, Driver, Fence, Halt, Input, Output, Settings, Signing, Verification, Versions};
+use bizra_driver::{DiskError, Driver, Fence, Halt, Input, Output, Settings, Verification, Versions};
 use bizra_proto::exit::{ExitReason, Termination};
-use bizra_proto::v1::{PeerStatus, SigningState, SnapshotProgress};
 use bizra_simplex::types::{Digest, Epoch, Millis};
-use bizra_simplex::{Protocol, Timing, Version};
+use bizra_simplex::{Timing, Version};
 use bizra_transaction::ChainId;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::{mpsc, oneshot};
 
 use super::disk::{NodeDisk, disk_error};
-use super::executor::{ExecutedBlocks, Executor, ExecutorSetup, LedgerSummary};
+use super::executor::{ExecutedBlocks, Executor, ExecutorSetup};
 use super::keys::NodeKeys;
 use super::metrics::ConsensusMetrics;
 use super::record_file::{RecordFile, RecordFileError};
+use super::status::{observe, publish};
 use super::verifier::Verifier;
 use crate::chain_store::ChainStore;
 use crate::clock::now_milliseconds;
 use crate::configuration::LoadedGenesis;
-use crate::history::{History, HistoryRelay, Summary};
+use crate::history::{History, HistoryRelay};
 use crate::identity::{ConsensusKey, IdentityError, SignerFolder};
 use crate::mempool::{KeyCache, PackedBatch, PayloadVerifier};
 use crate::monitoring::StatusHandle;
-use crate::monitoring::freshness::{Assessment, FreshnessTracker, Observation};
+use crate::monitoring::freshness::FreshnessTracker;
 use crate::p2p::{NetworkEvent, NetworkHandle, PeerId};
 use crate::snapshot::{Progress, SnapshotMaker, SnapshotService, SnapshotSetup};
 use crate::supervision;
@@ -416,81 +416,6 @@ fn dispatch(
             "equivocation: a validator signed conflicting votes"
         );
     }
-}
-
-fn observe(driver: &Driver<NodeDisk, NodeKeys>, status: &StatusHandle, snapshot: Option<Progress>) -> Observation {
-    let config = driver.core().config();
-    let own = config.me.and_then(|me| Some((driver.core().anchor().height(), config.validators.power(me)?.0)));
-    Observation {
-        executed: driver.executed().0,
-        network_height: driver.network_height().0,
-        knows_network: driver.knows_network(),
-        reports: driver.validator_reports().into_iter().chain(own).map(|(height, power)| (height.0, power)).collect(),
-        total_power: config.validators.total().0,
-        is_downloading_snapshot: snapshot.is_some_and(Progress::is_downloading),
-        signals: status.signals(),
-    }
-}
-
-fn publish(
-    driver: &Driver<NodeDisk, NodeKeys>,
-    (supported, &LedgerSummary { policy, newer_power, .. }): (Protocol, &LedgerSummary),
-    network: &NetworkHandle,
-    status: &StatusHandle,
-    metrics: &ConsensusMetrics,
-    (assessment, snapshot): (Assessment, Option<Progress>),
-    history: &Summary,
-) {
-    let core = driver.core();
-    let anchor = core.anchor();
-    metrics.finalized_height.set(anchor.height().0.cast_signed());
-    metrics.view.set(core.view().0.cast_signed());
-    metrics.unordered_batches.set((driver.unordered_batches() as u64).cast_signed());
-    metrics.protocol_version.set(i64::from(core.config().protocol.version().0));
-    metrics.supported_version.set(i64::from(supported.version().0));
-    metrics.newer_power.set(newer_power.cast_signed());
-    let peers = network.peers();
-    status.update(|status| {
-        status.epoch = core.config().epoch.0;
-        status.view = core.view().0;
-        status.finalized_height = anchor.height().0;
-        status.finalized_hash = anchor.digest.to_string();
-        status.network_height = assessment.network_height;
-        status.executed_height = driver.executed().0;
-        status.oldest_height = history.oldest_height;
-        status.archived_height = history.archived_height;
-        status.unavailable_height = history.unavailable_height.unwrap_or(0);
-        status.last_voted_height = driver.last_voted().0;
-        status.protocol_version = core.config().protocol.version().0;
-        status.supported_protocol_version = supported.version().0;
-        status.newer_protocol_power = newer_power;
-        status.policy = Some(policy.into());
-        status.total_power = core.config().validators.total().0;
-        status.power = core.config().me.and_then(|me| core.config().validators.power(me)).map_or(0, |power| power.0);
-        status.set_sync_state(assessment.sync_state);
-        status.set_freshness(assessment.freshness);
-        status.snapshot = snapshot.map(|Progress { epoch, height, chunks, chunks_total }| SnapshotProgress {
-            height,
-            chunks,
-            chunks_total,
-            epoch,
-        });
-        status.set_signing_state(match driver.signing() {
-            Signing::NotAValidator => SigningState::NotAValidator,
-            Signing::Locked => SigningState::Locked,
-            Signing::Allowed => SigningState::Allowed,
-            Signing::Fenced => SigningState::Fenced,
-        });
-        status.peers = peers
-            .into_iter()
-            .map(|peer| PeerStatus {
-                node_name: peer.name,
-                connected: peer.connected,
-                finalized_height: driver.reported_height(peer.id.0).0,
-                public_key: peer.public_key.map(hex::encode).unwrap_or_default(),
-            })
-            .collect();
-    });
 }
 
 /// Converts a network event to a driver input. The driver identifies peers by their `p2p` ids.

@@ -340,7 +340,7 @@ impl Ledger {
         self.state = state;
         // The effects of an epoch's last block are not deferred. The light client link to the next epoch is written
         // with them. Startup also needs the validators of the last finalized block, and those that a restart names are
-        // known only after this block is executed. A snapshot reads its cut-off from the database as soon as it sees it.
+        // known only after this block is executed. A snapshot reads its cut-off from the database.
         if is_cutoff || block.boundary.is_some() || self.restarts.iter().any(|restart| restart.height == height) {
             writes.include_deferred();
         }

@@ -2,8 +2,8 @@
 //!
 //! This module owns the column families `Accounts`, `State`, `History`, `Transactions` and `Ledger`. Its input is
 //! finalized blocks with their batch bodies, passed to [`Ledger::execute`] on the executor thread. The resulting writes
-//! are readable at once, and reach the disk when the [`Sealer`] computes the next checkpoint. Its output is one [`BlockOutcome`] per block,
-//! and reads through [`LedgerReader`].
+//! are readable at once, and reach the disk when the [`Sealer`] computes the next checkpoint. Its output is one
+//! [`BlockOutcome`] per block, and reads through [`LedgerReader`].
 
 mod accounts;
 mod checkpoint;

@@ -385,7 +385,7 @@ fn a_full_node_neither_verifies_nor_serves_a_batch_until_a_quorum_certifies_it()
     }
 }
 
-/// D4, D5: no verdict ever frees a parked batch, so a leader could otherwise add a block of garbage in each of its views.
+/// D4, D5: no verdict ever frees a parked batch, so a leader could otherwise add garbage in each of its views.
 #[test]
 fn a_full_node_drops_the_parked_batches_beyond_a_quota_with_their_block() {
     let mut driver = start_with(FullNodeKeys, Vec::new(), Protocol::LATEST, everybody(), Fence::Open).unwrap();
