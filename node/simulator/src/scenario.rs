@@ -140,6 +140,12 @@ impl Scenario {
         Self::first_from(seed, |scenario| scenario.schedule.blocks().is_none() && scenario.full_nodes > 0)
     }
 
+    /// Like [`Self::with_frequent_faults`], with only the faults that tear writes to the signing record.
+    pub fn with_torn_writes(seed: u64) -> Self {
+        let disruptions = vec![Disruption::CrashInCommit, Disruption::CrashOfAll];
+        Self { disruptions, disruption_interval: 300, ..Self::with_frequent_faults(seed) }
+    }
+
     fn first_from(seed: u64, is_wanted: impl Fn(&Self) -> bool) -> Self {
         (seed..u64::MAX).map(Self::new).find(is_wanted).unwrap_or_else(|| Self::new(seed))
     }
