@@ -120,7 +120,8 @@ impl Turn {
     /// must be durable first.
     pub(crate) fn request_execution(&mut self, executable: Executable) {
         self.output.execute.push(executable);
-        self.must_sync |= !planted(Bug::ExecutedBeforeSync);
+        let trusts_predecessor = planted(Bug::StartNotSynced) && self.changes.is_empty();
+        self.must_sync |= !planted(Bug::ExecutedBeforeSync) && !trusts_predecessor;
     }
 
     /// Queues a vote, which is reserved, synced and signed at the end of the turn (S2).
