@@ -135,6 +135,13 @@ impl Scenario {
         })
     }
 
+    /// The first scenario from this seed on whose links are slower than the base timeout, with twice their delay.
+    pub fn with_slow_links(seed: u64) -> Self {
+        let scenario = Self::first_from(seed, |scenario| scenario.calm.delay_min > 1_000);
+        let Conditions { delay_min, delay_max, .. } = scenario.calm;
+        Self { calm: Conditions { delay_min: 2 * delay_min, delay_max: 2 * delay_max, ..scenario.calm }, ..scenario }
+    }
+
     /// The first scenario from this seed on with a node that never votes.
     pub fn with_permanent_full_node(seed: u64) -> Self {
         Self::first_from(seed, |scenario| scenario.schedule.blocks().is_none() && scenario.full_nodes > 0)

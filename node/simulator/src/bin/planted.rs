@@ -124,6 +124,7 @@ fn violation_of(bug: Bug, seed: u64) -> Option<String> {
             run_scenario(Scenario::with_dead_validators(seed * 100), Trace::Off).violations
         }
         _ if bug == Bug::LagNotPaused => run_scenario(Scenario::with_short_views(seed * 100), Trace::Off).violations,
+        _ if bug == Bug::TimerNoBackOff => run_scenario(Scenario::with_slow_links(seed * 100), Trace::Off).violations,
         _ if bug == Bug::ChecksumIgnored => run_scenario(Scenario::with_torn_writes(seed), Trace::Off).violations,
         _ if bug == Bug::UnsealedCompared => {
             run_scenario(Scenario::with_permanent_full_node(seed * 100), Trace::Off).violations
