@@ -307,12 +307,13 @@ faults-node: binaries ## Test real validators with KILLS=300 kills, CUTS=100 pow
 		$(if $(RATE),--rate $(RATE)) $(if $(SEED),--seed $(SEED))
 
 .PHONY: soak
-soak: build-dist ## Run a devnet with ACCOUNTS=1000000 for MINUTES=30 at RATE=n and check for losses and slowdowns; MODE=fit|archive|default|undersized|foreign fills file systems of SIZE=1024 MiB instead; JSON in target/soak/
+soak: build-dist ## Run VALIDATORS=4 with ACCOUNTS=1000000 for MINUTES=30 at RATE=n and check for losses and slowdowns; MODE=fit|archive|default|undersized|foreign fills file systems of SIZE=1024 MiB instead; JSON in target/soak/
 	@scripts/step.sh build-faults $(BUILD_DIST) --bin bizra-faults
 ifdef MODE
 	@tests/faults/full.sh $(DIST) --mode $(MODE) $(if $(SIZE),--size $(SIZE)) $(if $(RATE),--rate $(RATE))
 else
-	@$(DIST)/bizra-faults soak --node $(DIST)/bizra-node --minutes $(or $(MINUTES),30) $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) $(if $(RATE),--rate $(RATE))
+	@$(DIST)/bizra-faults soak --node $(DIST)/bizra-node --minutes $(or $(MINUTES),30) $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) \
+		$(if $(RATE),--rate $(RATE)) $(if $(VALIDATORS),--validators $(VALIDATORS)) $(if $(SIGN_LIVE),--sign-live)
 endif
 
 .PHONY: flood

@@ -7,13 +7,10 @@ use std::path::Path;
 
 use bizra_bench::pairs::difference;
 
-use crate::devnet::Devnet;
 use crate::load::Run;
+use crate::nodes::{Nodes, launcher};
 use crate::report::{print_header, print_run};
 use crate::{Arguments, BenchError, Mode};
-
-/// Offset between the first ports of the two networks.
-const PORTS_APART: u16 = 100;
 
 /// Compares the node named in `arguments` with the build `other`.
 pub(crate) fn compare(arguments: &Arguments, mode: Mode, other: &Path) -> Result<(), BenchError> {
@@ -46,11 +43,8 @@ pub(crate) fn compare(arguments: &Arguments, mode: Mode, other: &Path) -> Result
 
 /// Measures one run of each build, on new networks.
 fn measure(arguments: &Arguments, mode: Mode, nodes: [&Path; 2]) -> Result<[Run; 2], BenchError> {
-    let &Arguments { accounts, base_port, rate, duration, .. } = arguments;
-    let directory = || tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error));
-    let directories = [directory()?, directory()?];
-    let start = |side: usize, port| Devnet::start(nodes[side], accounts, port, mode, directories[side].path());
-    let networks = [start(0, base_port)?, start(1, base_port + PORTS_APART)?];
+    let &Arguments { accounts, rate, duration, .. } = arguments;
+    let networks = [0, 1].map(|side| Nodes::start(launcher(arguments, nodes[usize::from(side)], side), mode));
     let both = |rate, seconds| {
         let run = |side: usize| Run::measure(&arguments.node, &networks[side], accounts, rate, seconds);
         std::thread::scope(|scope| {

@@ -3,19 +3,20 @@
 //! Each build has one network for all its runs, which is idle during the other's. This build generates all load.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use bizra_bench::pairs::ratios;
 use clap::ValueEnum;
 use serde_json::json;
 
-use crate::devnet::{Devnet, VALIDATORS};
 use crate::load::{Run, load_command};
-use crate::report::{print_header, print_run};
-use crate::usage::Watch;
+use crate::nodes::{Nodes, launcher};
+use crate::regions::{self, relay::Relays};
+use crate::report::{print_header, print_run, print_threads};
 use crate::{Arguments, BenchError, Mode, write};
 
-/// Offset between the first ports of the two networks.
-const PORTS_APART: u16 = 100;
+/// The one-way delay of the load `delayed`.
+const DELAY: Duration = Duration::from_millis(20);
 
 /// Compare with another build of the node, in alternating runs.
 #[derive(clap::Args, Clone, Debug)]
@@ -24,7 +25,7 @@ pub(crate) struct AlternatingArguments {
     #[arg(value_name = "FILE")]
     other: PathBuf,
     /// The loads to measure.
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "steady,light,peak,overload,follower")]
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "steady,light,peak,overload,follower,delayed")]
     loads: Vec<Load>,
     /// Transactions per second of the load `peak`. Set it slightly above saturation.
     #[arg(long, default_value_t = 15_000)]
@@ -43,6 +44,14 @@ enum Load {
     Overload,
     /// Half of --rate, measured on a full node without clients
     Follower,
+    /// Half of --rate, with a one-way delay of 20 ms between the validators
+    Delayed,
+}
+
+impl Load {
+    fn shares_networks_with(self, other: Self) -> bool {
+        [self, other].iter().all(|load| !matches!(load, Self::Follower | Self::Delayed))
+    }
 }
 
 type Figure = (&'static str, fn(&Run) -> f64);
@@ -62,29 +71,40 @@ impl AlternatingArguments {
             Load::Peak => (self.peak_rate, &[THROUGHPUT, CPU]),
             Load::Overload => (2 * self.peak_rate, &[THROUGHPUT, ADMITTED_P99]),
             Load::Follower => (rate / 2, &[CPU]),
+            Load::Delayed => (rate / 2, &[P95]),
         }
     }
 }
 
-/// The networks of the other build and of this one. The directories are removed after the networks have stopped.
-struct Networks([(Devnet, tempfile::TempDir); 2]);
+/// The networks of the other build and of this one.
+struct Networks {
+    sides: [Nodes; 2],
+    _relays: Relays,
+}
 
 impl Networks {
-    fn start(arguments: &Arguments, other: &Path, full_nodes: u16) -> Result<Self, BenchError> {
-        let start = |node: &Path, port| {
-            let folder =
-                tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error))?;
-            Ok((Devnet::start_with(node, (arguments.accounts, full_nodes), port, Mode::Signed, folder.path())?, folder))
+    fn start(arguments: &Arguments, other: &Path, load: Load) -> Result<Self, BenchError> {
+        let relays = regions::relays(DELAY)?;
+        let start = |node: &Path, slot| {
+            let launcher = launcher(arguments, node, slot).full_nodes((load == Load::Follower).into());
+            match load {
+                Load::Delayed => regions::start_behind(&relays, node, launcher),
+                _ => Ok(Nodes::start(launcher, Mode::Signed)),
+            }
         };
-        Ok(Self([start(other, arguments.base_port)?, start(&arguments.node, arguments.base_port + PORTS_APART)?]))
+        Ok(Self { sides: [start(other, 0)?, start(&arguments.node, 1)?], _relays: relays })
     }
 
     fn measure(&self, arguments: &Arguments, side: usize, load: Load, rate: u32) -> Result<Run, BenchError> {
-        let network = &self.0[side].0;
-        let mut command =
-            load_command(&arguments.node, network.targets(), arguments.accounts, (rate, arguments.duration));
+        let network = &self.sides[side];
+        let mut command = load_command(
+            &arguments.node,
+            network.devnet.validator_urls(),
+            arguments.accounts,
+            (rate, arguments.duration),
+        );
         command.args(["--drain", "300"]);
-        let follower = || Watch::start(network.processes()?.split_off(VALIDATORS), None);
+        let follower = || network.watch_only(network.devnet.full_nodes());
         let run = Run::of(command, rate, || if load == Load::Follower { follower() } else { network.watch() })?;
         print_run(["other", "this"][side], &run);
         if !run.all_applied() {
@@ -96,9 +116,8 @@ impl Networks {
 
 pub(crate) fn compare(arguments: &Arguments, own: &AlternatingArguments) -> Result<(), BenchError> {
     let mut document = json!({});
-    let needs_full_node = |load: &Load| *load == Load::Follower;
-    for loads in own.loads.chunk_by(|one, next| needs_full_node(one) == needs_full_node(next)) {
-        let networks = Networks::start(arguments, &own.other, loads.iter().any(needs_full_node).into())?;
+    for loads in own.loads.chunk_by(|one, next| one.shares_networks_with(*next)) {
+        let networks = Networks::start(arguments, &own.other, loads[0])?;
         for &load in loads {
             let (name, (rate, figures)) =
                 (format!("{load:?}").to_lowercase(), own.rate_and_figures(load, arguments.rate));
@@ -115,6 +134,9 @@ pub(crate) fn compare(arguments: &Arguments, own: &AlternatingArguments) -> Resu
             for (what, figure) in figures {
                 let values: Vec<_> = pairs.iter().map(|pair| pair.each_ref().map(figure)).collect();
                 println!("  {what}: {}", ratios(&values));
+            }
+            if let Some([_, this]) = pairs.last() {
+                print_threads(this);
             }
             document[name] =
                 pairs.iter().map(|[other, this]| json!({ "other": other.json(), "this": this.json() })).collect();

@@ -6,8 +6,8 @@ use std::path::Path;
 use bizra_bench::pairs::difference;
 use serde_json::json;
 
-use crate::devnet::Devnet;
 use crate::load::{Run, load_command};
+use crate::nodes::{Nodes, launcher};
 use crate::report::{print_header, print_run, spread};
 use crate::{Arguments, BenchError, Mode, write};
 
@@ -25,13 +25,15 @@ impl Load<'_> {
     }
 
     fn measure(&mut self, arguments: &Arguments) -> Result<(), BenchError> {
-        let directory = tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error))?;
-        let network =
-            Devnet::start(self.node, arguments.accounts, arguments.base_port, Mode::Signed, directory.path())?;
+        let network = Nodes::start(launcher(arguments, self.node, 0), Mode::Signed);
         // Full transactions saturate the network at a lower rate.
         let rate = if self.payments > Some(1) { arguments.rate / 2 } else { arguments.rate };
-        let mut command =
-            load_command(&arguments.node, network.targets(), arguments.accounts, (rate, arguments.duration));
+        let mut command = load_command(
+            &arguments.node,
+            network.devnet.validator_urls(),
+            arguments.accounts,
+            (rate, arguments.duration),
+        );
         command.args(["--drain", "120"]).args(self.payments.map(|count| format!("--asset-payments={count}")));
         let run = Run::of(command, rate, || network.watch())?;
         print_run(self.name, &run);

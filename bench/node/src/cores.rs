@@ -5,7 +5,7 @@ use std::process::Command;
 use serde_json::{Map, Value, json};
 
 use crate::load::{Run, load_command};
-use crate::nodes::Nodes;
+use crate::nodes::{Nodes, launcher};
 use crate::report::spread;
 use crate::{Arguments, BenchError, write};
 
@@ -26,11 +26,10 @@ pub(crate) fn compare(arguments: &Arguments) -> Result<(), BenchError> {
 /// throughput is scaled up by the share that it takes.
 fn measure(arguments: &Arguments, cores: usize) -> Result<(f64, Value), BenchError> {
     let &Arguments { accounts, rate, duration, .. } = arguments;
-    let mut network = Nodes::create(&arguments.node, &["--validators", "1", "--accounts", &accounts.to_string()])?;
+    let mut network = Nodes::create(launcher(arguments, &arguments.node, 0).validators(1));
     let cpus = format!("0-{}", cores - 1);
-    network.start("v0", Command::new("taskset").args(["--cpu-list", &cpus]).arg(&arguments.node).arg("run"));
-    network.wait_ready();
-    let mut load = load_command(&arguments.node, [network.url(0)], accounts, (rate, duration));
+    network.start_next(Command::new("taskset").args(["--cpu-list", &cpus]).arg(&arguments.node).arg("run"));
+    let mut load = load_command(&arguments.node, network.devnet.validator_urls(), accounts, (rate, duration));
     load.args(["--drain", "120"]);
     let run = Run::of(load, rate, || network.watch())?;
     if run.kept_up() {

@@ -3,13 +3,14 @@
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, Stdio};
 
-use bizra_test_support::cpu::cpu_seconds;
+use bizra_test_support::KillOnDrop;
+use bizra_test_support::proc::cpu_seconds;
 use serde_json::{Map, Value, json};
 
 use crate::BenchError;
-use crate::devnet::Devnet;
+use crate::nodes::Nodes;
 use crate::usage::{Usage, Watch};
 
 /// Prefix of the line that `load` prints when it has finished signing and starts its clock.
@@ -34,24 +35,6 @@ pub(crate) struct Run {
     pub(crate) load_cpu_seconds: Option<f64>,
 }
 
-/// A child process that is killed when dropped.
-pub(crate) struct KillOnDrop(pub(crate) Child);
-
-impl KillOnDrop {
-    /// Waits for the process to exit.
-    pub(crate) fn wait(mut self) -> std::io::Result<ExitStatus> {
-        self.0.wait()
-    }
-}
-
-impl Drop for KillOnDrop {
-    fn drop(&mut self) {
-        // Both calls fail if the process has already exited.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// Returns the command that offers `rate` transactions per second for `seconds`.
 pub(crate) fn load_command(
     binary: &Path,
@@ -72,12 +55,12 @@ impl Run {
     /// Offers `rate` transactions per second for `seconds`.
     pub(crate) fn measure(
         node: &Path,
-        network: &Devnet,
+        network: &Nodes,
         accounts: u32,
         rate: u32,
         seconds: u32,
     ) -> Result<Self, BenchError> {
-        let mut command = load_command(node, network.targets(), accounts, (rate, seconds));
+        let mut command = load_command(node, network.devnet.validator_urls(), accounts, (rate, seconds));
         command.args(["--drain", "15"]);
         Self::of(command, rate, || network.watch())
     }
@@ -114,7 +97,7 @@ impl Run {
         if let Some(mut printed) = load.0.stdout.take() {
             printed.read_to_string(&mut output).map_err(failed)?;
         }
-        load.wait().map_err(failed)?;
+        load.0.wait().map_err(failed)?;
         let results = serde_json::from_str(&output).map_err(|_| BenchError::Load(stderr_text))?;
         Ok(Self { rate, results, usage, load_cpu_seconds })
     }

@@ -11,7 +11,6 @@ mod alternating;
 mod assets;
 mod backup;
 mod cores;
-mod devnet;
 mod load;
 mod nodes;
 mod peer;
@@ -26,8 +25,8 @@ use clap::{Parser, Subcommand, ValueEnum};
 use serde_json::{Value, json};
 
 use bizra_signature_cost::CheckCost;
-use devnet::Devnet;
 use load::Run;
+use nodes::{Nodes, VALIDATORS, launcher};
 use report::{print_cost_near_saturation, print_header, print_run, print_verdicts, spread};
 
 /// The rate of each saturation step, as a percentage of the previous rate.
@@ -163,20 +162,14 @@ fn main() -> ExitCode {
 }
 
 fn bench(arguments: &Arguments, mode: Mode) -> Result<(), BenchError> {
-    println!(
-        "{}: {} validators on loopback; per-transaction figures are for one validator",
-        mode.name(),
-        devnet::VALIDATORS
-    );
+    println!("{}: {VALIDATORS} validators on loopback; per-transaction figures are for one validator", mode.name());
     print_header();
     let (mut runs, mut checks, mut steps) = (Vec::new(), Vec::new(), Vec::new());
     for index in 1..=arguments.runs {
-        let directory = tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error))?;
         if mode == Mode::Signed {
             checks.push(bizra_signature_cost::measure().map_err(BenchError::Signatures)?);
         }
-        let mut network =
-            Devnet::start(&arguments.node, arguments.accounts, arguments.base_port, mode, directory.path())?;
+        let network = Nodes::start(launcher(arguments, &arguments.node, 0), mode);
         let measure = |rate, seconds| Run::measure(&arguments.node, &network, arguments.accounts, rate, seconds);
         // Warm up caches and connections. This run is not reported.
         measure(arguments.rate.min(1_000), 5)?;
@@ -186,7 +179,6 @@ fn bench(arguments: &Arguments, mode: Mode) -> Result<(), BenchError> {
             steps = saturate(&run, |rate| measure(rate, arguments.step))?;
         }
         runs.push(run);
-        network.stop()?;
     }
     let check = mean(&checks);
     if let Some(CheckCost { node, zebra }) = check {
@@ -206,7 +198,7 @@ fn bench(arguments: &Arguments, mode: Mode) -> Result<(), BenchError> {
     }
     let document = json!({
         "mode": mode.name(),
-        "validators": devnet::VALIDATORS,
+        "validators": VALIDATORS,
         "cores": cores(),
         "runs": runs.iter().map(Run::json).collect::<Vec<_>>(),
         "spread": spreads(&runs),

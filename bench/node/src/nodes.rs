@@ -1,73 +1,83 @@
-//! Runs the nodes of a devnet as separate processes, so that a benchmark can give each its own settings.
+//! The network under test: a devnet that runs its own nodes, or one whose nodes a benchmark starts with its own
+//! settings.
 
-use std::net::TcpListener;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
-use bizra_test_support::{Metrics, Process, http, hundred_ports, wait};
+use bizra_test_support::devnet::{Devnet, Launcher, Service};
+use bizra_test_support::{Metrics, Process};
 
-use crate::BenchError;
-use crate::usage::Watch;
+use crate::usage::{Syncs, Watch};
+use crate::{Arguments, BenchError, Mode};
 
-/// Offsets among the ten ports of a node. `devnet` does not use the last one.
-const GRPC: u16 = 1;
-const MONITORING: u16 = 4;
-pub(crate) const SPARE: u16 = 9;
+/// Number of validators in a benchmark.
+pub(crate) const VALIDATORS: usize = 4;
 
-/// The files of a devnet and its running nodes, which are stopped when it is dropped.
+/// Offset between the first ports of two networks that run at the same time.
+const PORTS_APART: u16 = 100;
+
+/// Returns the settings of a devnet of the build `node`. Networks that run at the same time need different `slot`s.
+pub(crate) fn launcher(bench: &Arguments, node: &Path, slot: u16) -> Launcher {
+    let launcher = Launcher::new(node).validators(VALIDATORS).base_port(bench.base_port + slot * PORTS_APART);
+    launcher.args([format!("--accounts={}", bench.accounts)])
+}
+
+/// A devnet and its running nodes, which are stopped when it is dropped.
 pub(crate) struct Nodes {
+    /// The nodes that [`Self::start_next`] has started.
     processes: Vec<Process>,
-    base_port: u16,
-    _ports: TcpListener,
-    folder: tempfile::TempDir,
+    pub(crate) devnet: Devnet,
 }
 
 impl Nodes {
-    /// Runs `devnet` with these arguments to create the files.
-    pub(crate) fn create(binary: &Path, arguments: &[&str]) -> Result<Self, BenchError> {
-        let folder = tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error))?;
-        let (base_port, ports) = hundred_ports();
-        let mut node = Command::new(binary);
-        node.args(["devnet", "--duration", "1", "--base-port", &base_port.to_string()]).args(arguments);
-        output_of(node.arg("--dir").arg(folder.path()))?;
-        Ok(Self { processes: Vec::new(), base_port, _ports: ports, folder })
+    /// Starts all nodes, and returns once they can be measured.
+    pub(crate) fn start(launcher: Launcher, mode: Mode) -> Self {
+        let devnet = launcher.args((mode == Mode::Opaque).then_some("--opaque")).start();
+        devnet.wait_for_keys();
+        Self { processes: Vec::new(), devnet }
     }
 
-    pub(crate) fn folder(&self) -> &Path {
-        self.folder.path()
+    /// Creates the files of the nodes.
+    pub(crate) fn create(launcher: Launcher) -> Self {
+        Self { processes: Vec::new(), devnet: launcher.create() }
     }
 
-    pub(crate) fn configuration_file(&self, name: &str) -> PathBuf {
-        self.folder().join(name).join("node.toml")
-    }
-
-    /// Starts the next node. `run` is the command `bizra-node run`.
-    pub(crate) fn start(&mut self, name: &str, run: &mut Command) {
-        run.arg("--config").arg(self.configuration_file(name));
-        self.processes.push(Process::start(run, &self.folder().join(name).join("bench.log")));
-    }
-
-    pub(crate) fn wait_ready(&self) {
-        for index in 0..self.processes.len() {
-            wait("a node to be ready", || http::is_ok(self.port(index, MONITORING), "/readyz").then_some(()));
+    /// Starts the next of the created nodes. `run` is the command `bizra-node run`. After the last one, it returns once
+    /// they can be measured.
+    pub(crate) fn start_next(&mut self, run: &mut Command) {
+        let node = self.processes.len();
+        run.arg("--config").arg(self.devnet.configuration_file(node));
+        self.processes.push(Process::start(run, &self.devnet.node_folder(node).join("bench.log")));
+        if self.processes.len() == self.devnet.nodes().len() {
+            self.devnet.wait_ready(self.devnet.nodes());
+            self.devnet.wait_for_keys();
         }
     }
 
-    pub(crate) fn port(&self, node: usize, offset: u16) -> u16 {
-        self.base_port + 10 * node as u16 + offset
-    }
-
-    pub(crate) fn url(&self, node: usize) -> String {
-        format!("http://127.0.0.1:{}", self.port(node, GRPC))
-    }
-
     pub(crate) fn count(&self, node: usize, metric: &str) -> Option<u64> {
-        Some(Metrics::scrape(self.port(node, MONITORING))?.count(metric, &[]))
+        Some(self.devnet.metrics(node)?.count(metric, &[]))
     }
 
+    /// Starts measuring all nodes.
     pub(crate) fn watch(&self) -> Result<Watch, BenchError> {
-        Watch::start(self.processes.iter().map(Process::pid).collect(), None)
+        self.watch_only(self.devnet.nodes())
     }
+
+    /// Starts measuring some nodes.
+    pub(crate) fn watch_only(&self, nodes: std::ops::Range<usize>) -> Result<Watch, BenchError> {
+        let pids = if self.processes.is_empty() {
+            self.devnet.pids()
+        } else {
+            self.processes.iter().map(Process::pid).collect()
+        };
+        let ports: Vec<u16> = nodes.clone().map(|node| self.devnet.port(node, Service::Monitoring)).collect();
+        let syncs: Syncs = Box::new(move || ports.iter().map(|port| syncs(&Metrics::scrape(*port)?)).sum());
+        Watch::start(pids[nodes].to_vec(), Some(syncs))
+    }
+}
+
+fn syncs(metrics: &Metrics) -> Option<f64> {
+    Some(metrics.value("bizra_consensus_syncs_total")? + metrics.value("bizra_consensus_record_syncs_total")?)
 }
 
 /// Runs a command, and returns its standard output.

@@ -42,6 +42,14 @@ pub(crate) fn print_run(name: &str, run: &Run) {
     );
 }
 
+pub(crate) fn print_threads(run: &Run) {
+    let threads = run.threads_per_transaction().take(THREADS_SHOWN);
+    let threads = threads.map(|(name, time)| (name, time.as_f64().unwrap_or_default()));
+    let threads = threads.filter(|(_, time)| *time >= THREAD_SHOWN_MIN);
+    let threads: Vec<_> = threads.map(|(name, time)| format!("{name} {time:.1}")).collect();
+    println!("         us of CPU per transaction by thread, last run: {}", threads.join(", "));
+}
+
 /// Returns the minimum and maximum of a value over the runs.
 pub(crate) fn spread<T>(runs: &[T], figure: impl Fn(&T) -> f64) -> (f64, f64) {
     runs.iter().map(figure).fold((f64::MAX, f64::MIN), |(least, most), value| (least.min(value), most.max(value)))
@@ -66,13 +74,7 @@ pub(crate) fn print_verdicts(runs: &[Run], check: Option<CheckCost>) {
     line(bytes.1 <= BYTES_MAX, "written per transaction", bytes, " B", "at most 600 B");
     let (least, most) = spread(runs, |run| run.usage.resident_bytes_max / f64::from(1 << 20));
     println!("         memory of the largest validator: {least:.0} to {most:.0} MiB");
-    if let Some(run) = runs.last() {
-        let threads = run.threads_per_transaction().take(THREADS_SHOWN);
-        let threads = threads.map(|(name, time)| (name, time.as_f64().unwrap_or_default()));
-        let threads = threads.filter(|(_, time)| *time >= THREAD_SHOWN_MIN);
-        let threads: Vec<_> = threads.map(|(name, time)| format!("{name} {time:.1}")).collect();
-        println!("         us of CPU per transaction by thread, last run: {}", threads.join(", "));
-    }
+    runs.last().into_iter().for_each(print_threads);
     let (least, most) = spread(runs, |run| run.load_cpu_per_transaction().unwrap_or_default());
     println!("         load generator, on the same CPUs: {least:.1} to {most:.1} us of CPU per transaction");
     if let Some(CheckCost { node, zebra }) = check {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use bizra_test_support::cpu::{cpu_seconds, name_and_cpu_seconds, thread_files};
+use bizra_test_support::proc::{self, cpu_seconds, resident_bytes, written_bytes};
 
 use crate::BenchError;
 
@@ -110,43 +110,10 @@ impl Totals {
     }
 }
 
-/// Returns the child processes of `process`.
-pub(crate) fn children(process: u32) -> Result<Vec<u32>, BenchError> {
-    bizra_test_support::cpu::children(process).map_err(|error| BenchError::Io(format!("/proc/{process}/task"), error))
-}
-
 /// Adds each thread's CPU time to the total for its name. Numeric suffixes of names are ignored.
 fn add_threads(process: u32, threads: &mut BTreeMap<String, f64>) {
-    for text in thread_files(process, "stat").into_iter().flatten() {
-        if let Some((name, seconds)) = name_and_cpu_seconds(&text) {
-            let name = name.trim_end_matches(|c: char| c.is_ascii_digit() || matches!(c, '-' | '_' | ':' | '#'));
-            *threads.entry(name.to_owned()).or_default() += seconds;
-        }
-    }
-}
-
-fn written_bytes(process: u32) -> Option<f64> {
-    let text = std::fs::read_to_string(format!("/proc/{process}/io")).ok()?;
-    text.lines().find_map(|line| line.strip_prefix("write_bytes: "))?.parse().ok()
-}
-
-fn resident_bytes(process: u32) -> Option<f64> {
-    let text = std::fs::read_to_string(format!("/proc/{process}/statm")).ok()?;
-    let pages = text.split_whitespace().nth(1)?.parse::<f64>().ok()?;
-    Some(pages * rustix::param::page_size() as f64)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn usage_and_threads_of_this_process_are_read() {
-        let process = std::process::id();
-        let mut threads = BTreeMap::new();
-        add_threads(process, &mut threads);
-        assert!(!threads.is_empty());
-        assert!(cpu_seconds(process).is_some() && resident_bytes(process).is_some_and(|bytes| bytes > 4096.0));
-        assert_eq!(cpu_seconds(u32::MAX), None);
+    for thread in proc::threads(process) {
+        let name = thread.name.trim_end_matches(|c: char| c.is_ascii_digit() || matches!(c, '-' | '_' | ':' | '#'));
+        *threads.entry(name.to_owned()).or_default() += thread.cpu_seconds;
     }
 }

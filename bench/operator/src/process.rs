@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bizra_test_support::{KillOnDrop, Metrics, cpu, free_port};
+use bizra_test_support::{KillOnDrop, Metrics, free_port, proc};
 
 /// A running operator. It is killed when dropped.
 pub(crate) struct Operator {
@@ -62,24 +62,17 @@ impl Operator {
 
     /// CPU seconds since the start.
     pub(crate) fn cpu_seconds(&self) -> f64 {
-        cpu::cpu_seconds(self.child.0.id()).unwrap()
+        proc::cpu_seconds(self.child.0.id()).unwrap()
     }
 
     /// Current resident memory, in MiB.
     pub(crate) fn resident(&self) -> f64 {
-        self.memory("VmRSS:")
+        proc::resident_bytes(self.child.0.id()).unwrap() / f64::from(1 << 20)
     }
 
     /// Peak resident memory, in MiB.
     pub(crate) fn resident_peak(&self) -> f64 {
-        self.memory("VmHWM:")
-    }
-
-    fn memory(&self, field: &str) -> f64 {
-        let text = std::fs::read_to_string(format!("/proc/{}/status", self.child.0.id())).unwrap();
-        let line = text.lines().find_map(|line| line.strip_prefix(field)).unwrap();
-        let kibibytes: f64 = line.split_whitespace().next().unwrap().parse().unwrap();
-        kibibytes / 1024.0
+        proc::resident_peak_bytes(self.child.0.id()).unwrap() / f64::from(1 << 20)
     }
 
     /// Scrapes the operator's metrics. The result is empty if it does not respond.

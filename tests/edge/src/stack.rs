@@ -3,14 +3,15 @@
 //! The files and settings are those that the operator generates for a Network, with two exceptions: the addresses, and
 //! the JWKS cache duration, which is shortened so that tests do not wait a minute.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use bizra_operator::api::Network;
 use bizra_operator::resources::gateway::{Parts, parts};
 use bizra_operator::resources::platform::Platform;
-use bizra_test_support::{Metrics, Process, free_port, http, hundred_ports, named, suspend, wait};
+use bizra_test_support::devnet::{Devnet, Launcher, Service};
+use bizra_test_support::{Metrics, Process, free_port, http, named, suspend, wait};
 use k8s_openapi::api::apps::v1::Deployment;
 use serde_json::{Value, json};
 
@@ -43,18 +44,12 @@ pub struct Stack {
     /// The Redis server of the rate-limit service.
     pub redis: Option<Process>,
     monitoring_ports: Vec<u16>,
-    base_port: u16,
-    full_nodes: u16,
     node: PathBuf,
     secrets: PathBuf,
-    _held: TcpListener,
     replacements: Vec<Process>,
-    devnet: Process,
-    folder: tempfile::TempDir,
+    devnet: Devnet,
 }
 
-/// The number of validators in the devnet. Full nodes are numbered after them.
-const VALIDATORS: u16 = 4;
 /// Without these validators, the others have no quorum.
 const HALTED_VALIDATORS: [&str; 2] = ["v2", "v3"];
 
@@ -66,14 +61,7 @@ impl Stack {
 
     /// Like [`Self::start`]. The files in `secrets` stand for the keys of every Secret that the gateway uses.
     pub fn start_with_secrets(node: &Path, settings: &Settings, secrets: &Path) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let (base_port, held) = hundred_ports();
-        let mut command = Command::new(node);
-        let count = settings.full_nodes.to_string();
-        command.args(["devnet", "--full-nodes", &count, "--base-port", &base_port.to_string(), "--dir"]);
-        command.arg(folder.path().join("devnet")).args(settings.devnet);
-        let devnet = Process::start(&command, &folder.path().join("devnet.log"));
-
+        let devnet = Launcher::new(node).full_nodes(settings.full_nodes.into()).args(settings.devnet).start();
         let network: Network = serde_json::from_value(json!({
             "apiVersion": "bizra.io/v1alpha1", "kind": "Network", "metadata": {"name": "demo", "namespace": "default"},
             "spec": {"chainId": "devnet", "gateway": settings.gateway},
@@ -86,14 +74,10 @@ impl Stack {
             monitoring_ports: Vec::new(),
             limits: None,
             redis: None,
-            base_port,
-            full_nodes: settings.full_nodes,
             node: node.to_owned(),
             secrets: secrets.to_owned(),
-            _held: held,
             replacements: Vec::new(),
             devnet,
-            folder,
         };
         let redis = settings.gateway["rateLimit"]["redisAddress"].is_null().then(free_port);
         if let Some(port) = redis {
@@ -103,31 +87,27 @@ impl Stack {
         for _ in 0..settings.gateways {
             stack.start_envoy(&parts, limits);
         }
-        // In a cluster, gateways only see nodes that are ready.
-        for port in (0..VALIDATORS + settings.full_nodes).map(|node| stack.port(node, 4)) {
-            wait("every node to be ready", || http::is_ok(port, "/readyz").then_some(()));
-        }
         stack
     }
 
-    /// Returns a node's port. `service` is the offset from its first port: 1 for gRPC, 2 for REST and 4 for monitoring.
-    fn port(&self, node: u16, service: u16) -> u16 {
-        self.base_port + 10 * node + service
+    /// Returns the devnet's number for a full node.
+    fn number(&self, full_node: u16) -> usize {
+        self.devnet.full_nodes().start + usize::from(full_node)
     }
 
     /// Returns the REST address of a full node, which bypasses the gateway.
     pub fn full_node(&self, index: u16) -> SocketAddr {
-        (Ipv4Addr::LOCALHOST, self.port(VALIDATORS + index, 2)).into()
+        (Ipv4Addr::LOCALHOST, self.devnet.port(self.number(index), Service::Rest)).into()
     }
 
     /// Returns the directory of the devnet.
     pub fn devnet(&self) -> PathBuf {
-        self.folder.path().join("devnet")
+        self.devnet.folder().to_owned()
     }
 
     /// Returns a gateway's access log, with one object per request.
     pub fn log(&self, gateway: usize) -> Vec<Value> {
-        let text = std::fs::read_to_string(self.folder.path().join(format!("envoy-{gateway}.log"))).unwrap();
+        let text = std::fs::read_to_string(self.devnet.scratch().join(format!("envoy-{gateway}.log"))).unwrap();
         text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
     }
 
@@ -138,7 +118,7 @@ impl Stack {
 
     /// Returns the configuration file of a gateway.
     pub fn configuration(&self, gateway: usize) -> String {
-        std::fs::read_to_string(self.folder.path().join(format!("envoy-{gateway}.json"))).unwrap()
+        std::fs::read_to_string(self.devnet.scratch().join(format!("envoy-{gateway}.json"))).unwrap()
     }
 
     /// Returns the process ID of a node. `v0` is the first validator, and `f0` is the first full node.
@@ -161,7 +141,7 @@ impl Stack {
 
     /// Kills a full node. The devnet's supervisor is suspended first, because it would stop the other nodes.
     pub fn kill_full_node(&self, index: u16) {
-        suspend(self.devnet.pid()).unwrap();
+        suspend(self.devnet.supervisor_pid()).unwrap();
         self.signal_node(index, "-KILL");
     }
 
@@ -172,7 +152,7 @@ impl Stack {
         let mut command = Command::new(&self.node);
         command.args(["run", "--config"]).arg(folder.join("node.toml"));
         self.replacements.push(Process::start(&command, &folder.join("node.log")));
-        wait("the new node to be ready", || http::is_ok(self.port(VALIDATORS + index, 4), "/readyz").then_some(()));
+        self.devnet.wait_ready([self.number(index)]);
     }
 
     /// Suspends two validators. Until [`Self::resume_chain`], new transactions are admitted but not finalized.
@@ -191,25 +171,24 @@ impl Stack {
 
     /// Returns a counter or gauge of a full node, or `None` if the node is down.
     pub fn full_node_count(&self, index: u16, metric: &str) -> Option<u64> {
-        Some(Metrics::scrape(self.port(VALIDATORS + index, 4))?.count(metric, &[]))
+        Some(self.devnet.metrics(self.number(index))?.count(metric, &[]))
     }
 
     /// Returns the current metrics of a full node.
     pub fn full_node_metrics(&self, index: u16) -> Metrics {
-        Metrics::scrape(self.port(VALIDATORS + index, 4)).unwrap()
+        self.devnet.metrics(self.number(index)).unwrap()
     }
 
     /// Returns the gRPC URLs of the validators and of the full nodes.
     pub fn grpc(&self) -> (Vec<String>, Vec<String>) {
-        let url = |node| format!("http://127.0.0.1:{}", self.port(node, 1));
-        ((0..VALIDATORS).map(url).collect(), (VALIDATORS..VALIDATORS + self.full_nodes).map(url).collect())
+        (self.devnet.validator_urls(), self.devnet.full_nodes().map(|node| self.devnet.url(node)).collect())
     }
 
     /// Starts Redis with the arguments that the operator generates.
     fn start_redis(&mut self, parts: &Parts, port: u16) {
         let mut command = Command::new(program("redis-server"));
         command.args(arguments(parts, "demo-redis")).args(["--bind", "127.0.0.1", "--port", &port.to_string()]);
-        self.redis = Some(Process::start(&command, &self.folder.path().join("redis.log")));
+        self.redis = Some(Process::start(&command, &self.devnet.scratch().join("redis.log")));
         wait("Redis", || std::net::TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok());
     }
 
@@ -220,7 +199,7 @@ impl Stack {
     }
 
     fn start_limits(&mut self, parts: &Parts, redis: Option<u16>) -> u16 {
-        let root = self.folder.path().join("limits");
+        let root = self.devnet.scratch().join("limits");
         let config = root.join("bizra/config");
         std::fs::create_dir_all(&config).unwrap();
         std::fs::write(config.join("limits.yaml"), file(parts, "limits.yaml")).unwrap();
@@ -238,7 +217,7 @@ impl Stack {
         );
         command.envs([("HOST", "127.0.0.1"), ("GRPC_HOST", "127.0.0.1")]);
         command.envs(redis.map(|port| ("REDIS_URL", format!("127.0.0.1:{port}")))).env("RUNTIME_ROOT", &root);
-        self.limits = Some(Process::start(&command, &self.folder.path().join("limits.log")));
+        self.limits = Some(Process::start(&command, &self.devnet.scratch().join("limits.log")));
         wait("the rate-limit service", || http::is_ok(health, "/healthcheck").then_some(()));
         grpc
     }
@@ -254,10 +233,10 @@ impl Stack {
         listeners[0].as_object_mut().unwrap().remove("additional_addresses");
         listeners[1]["address"] = address(monitoring);
         for cluster in config["static_resources"]["clusters"].as_array_mut().unwrap() {
-            let nodes = |service| (0..self.full_nodes).map(|node| self.port(VALIDATORS + node, service)).collect();
+            let nodes = |service| self.devnet.full_nodes().map(|node| self.devnet.port(node, service)).collect();
             let members: Vec<u16> = match cluster["name"].as_str().unwrap() {
-                "submit-grpc" | "stream-grpc" | "read-grpc" => nodes(1),
-                "submit-http" | "read-http" => nodes(2),
+                "submit-grpc" | "stream-grpc" | "read-grpc" => nodes(Service::Grpc),
+                "submit-http" | "read-http" => nodes(Service::Rest),
                 "rate-limit" => vec![limits],
                 "admin" => vec![admin],
                 _ => continue,
@@ -266,7 +245,7 @@ impl Stack {
                 members.iter().map(|port| json!({"endpoint": {"address": address(*port)}})).collect();
             cluster["load_assignment"]["endpoints"] = json!([{"lb_endpoints": endpoints}]);
         }
-        let path = self.folder.path().join(format!("envoy-{number}.json"));
+        let path = self.devnet.scratch().join(format!("envoy-{number}.json"));
         let config = self.with_local_secrets(&container(parts, "demo-gateway"), config.to_string());
         std::fs::write(&path, config.replace(r#""cache_duration":"60s""#, r#""cache_duration":"1s""#)).unwrap();
         let mut command = Command::new(program("envoy"));
@@ -280,7 +259,7 @@ impl Stack {
             "--concurrency",
             "1",
         ]);
-        self.envoys.push(Process::start(&command, &self.folder.path().join(format!("envoy-{number}.log"))));
+        self.envoys.push(Process::start(&command, &self.devnet.scratch().join(format!("envoy-{number}.log"))));
         wait("Envoy", || http::is_ok(monitoring, "/ready").then_some(()));
         self.monitoring_ports.push(monitoring);
         self.gateways.push((Ipv4Addr::LOCALHOST, edge).into());
@@ -290,7 +269,7 @@ impl Stack {
 impl Drop for Stack {
     fn drop(&mut self) {
         // A suspended supervisor could not stop its nodes.
-        send_signal("-CONT", self.devnet.pid());
+        send_signal("-CONT", self.devnet.supervisor_pid());
     }
 }
 

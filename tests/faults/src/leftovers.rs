@@ -8,6 +8,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
+use bizra_test_support::proc::{is_mount_point, start_ticks};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::FaultError;
@@ -34,7 +35,7 @@ impl Leftovers {
     }
 
     pub(crate) fn process(&mut self, process: u32) -> Result<(), FaultError> {
-        let started = start_time(process).unwrap_or_default();
+        let started = start_ticks(process).unwrap_or_default();
         self.note(&format!("process {process} {started}"))
     }
 
@@ -66,19 +67,14 @@ fn clean(path: &Path) {
             "process" => {
                 let mut words = rest.split(' ').filter_map(|word| word.parse::<u64>().ok());
                 if let (Some(process), Some(started)) = (words.next(), words.next())
-                    && start_time(process as u32) == Some(started)
+                    && start_ticks(process as u32) == Some(started)
                     && let Some(process) = Pid::from_raw(process as i32)
                 {
                     // An error means that the process has just exited.
                     let _ = kill_process(process, Signal::KILL);
                 }
             }
-            "mount" => {
-                let mounts = std::fs::read_to_string("/proc/mounts").unwrap_or_default();
-                if mounts.lines().any(|mount| mount.split(' ').nth(1) == Some(rest)) {
-                    quietly("umount", &[rest]);
-                }
-            }
+            "mount" if is_mount_point(Path::new(rest)) => quietly("umount", &[rest]),
             "loop" => {
                 if let Some((device, file)) = rest.split_once(' ')
                     && backing_file(device).is_some_and(|backing| backing.trim_end_matches(" (deleted)") == file)
@@ -109,13 +105,6 @@ fn quietly(program: &str, arguments: &[&str]) {
 fn backing_file(device: &str) -> Option<String> {
     let name = device.strip_prefix("/dev/")?;
     std::fs::read_to_string(format!("/sys/block/{name}/loop/backing_file")).ok().map(|text| text.trim().to_owned())
-}
-
-/// Returns the start time of a process in ticks since boot. With the PID, it identifies the process uniquely.
-fn start_time(process: u32) -> Option<u64> {
-    let text = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-    // The name in parentheses can contain any character. The start time is the 20th field after it.
-    text.rsplit_once(')')?.1.split_whitespace().nth(19)?.parse().ok()
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use bizra_proto::exit::Termination;
-use bizra_test_support::{Metrics, http, thread_states};
+use bizra_test_support::{Metrics, http, proc, thread_states};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::FaultError;
@@ -118,42 +118,33 @@ impl Node {
         Metrics::scrape(self.files.configuration.listen.monitoring.port())?.value(name)
     }
 
-    /// Returns the path of one of the process's files in `/proc`.
-    fn about(&self, file: &str) -> Option<PathBuf> {
-        self.child.as_ref().map(|child| PathBuf::from(format!("/proc/{}/{file}", child.id())))
+    fn pid(&self) -> Option<u32> {
+        self.child.as_ref().map(Child::id)
     }
 
     /// Returns the number of open sockets.
     pub(crate) fn sockets(&self) -> usize {
-        let files = self.about("fd").and_then(|folder| std::fs::read_dir(folder).ok()).into_iter().flatten().flatten();
-        let targets = files.filter_map(|file| std::fs::read_link(file.path()).ok());
-        targets.filter(|target| target.to_string_lossy().starts_with("socket:")).count()
+        self.pid().map_or(0, proc::sockets)
     }
 
     /// Returns the bytes that the process has written to disk.
     pub(crate) fn written_bytes(&self) -> f64 {
-        self.child.as_ref().and_then(|child| crate::soak::written_bytes(child.id())).unwrap_or(0.0)
+        self.pid().and_then(proc::written_bytes).unwrap_or(0.0)
     }
 
     /// Returns the CPU time of the process.
     pub(crate) fn cpu_seconds(&self) -> Option<f64> {
-        bizra_test_support::cpu::cpu_seconds(self.child.as_ref()?.id())
+        proc::cpu_seconds(self.pid()?)
     }
 
     /// Resets the peak of resident memory.
     pub(crate) fn reset_resident_peak(&self) {
-        if let Some(file) = self.about("clear_refs") {
-            // See proc(5). A kernel without this feature keeps the old peak, which only makes the check stricter.
-            let _ = std::fs::write(file, "5");
-        }
+        self.pid().into_iter().for_each(proc::reset_resident_peak);
     }
 
     /// Returns the peak resident memory since the last reset, or infinity if the node is not running.
     pub(crate) fn resident_peak_bytes(&self) -> f64 {
-        let status = self.about("status").and_then(|file| std::fs::read_to_string(file).ok()).unwrap_or_default();
-        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-        let kibibytes = peak.and_then(|peak| peak.split_whitespace().next()?.parse::<f64>().ok());
-        kibibytes.map_or(f64::INFINITY, |kibibytes| kibibytes * 1024.0)
+        self.pid().and_then(proc::resident_peak_bytes).unwrap_or(f64::INFINITY)
     }
 
     pub(crate) fn name(&self) -> &str {

@@ -9,12 +9,12 @@
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use bizra_proto::exit::ExitReason;
+use bizra_test_support::devnet::Launcher;
 use bizra_test_support::http;
 use clap::Args;
 use serde_json::{Value, json};
@@ -112,22 +112,14 @@ impl UpgradeArgs {
 
     /// Creates a devnet with the old binary.
     fn make_devnet(&self, old: &Path, folder: &Path) -> Result<Vec<NodeFiles>, FaultError> {
-        let mut command = Command::new(old);
-        command
-            .args(["devnet", "--duration", "1", "--validators", &VALIDATORS.to_string()])
-            .args(["--accounts", &ACCOUNTS.to_string(), "--epoch-blocks", &EPOCH_BLOCKS.to_string()])
-            .args(["--base-port", &self.base_port.to_string(), "--dir"])
-            .arg(folder);
-        if let Some(version) = self.protocol_version {
-            command.args(["--protocol-version", &version.to_string()]);
-        }
-        let output = command.stdin(Stdio::null()).output();
-        let output = output.map_err(|error| FaultError::Io(old.display().to_string(), error))?;
-        if !output.status.success() {
-            let said = String::from_utf8_lossy(&output.stderr);
-            return Err(FaultError::Setup(format!("the old binary failed to create a devnet: {said}")));
-        }
-        (0..VALIDATORS).map(|index| node_files(&folder.join(format!("v{index}")))).collect()
+        let devnet = Launcher::new(old)
+            .validators(VALIDATORS)
+            .args([format!("--accounts={ACCOUNTS}"), format!("--epoch-blocks={EPOCH_BLOCKS}")])
+            .args(self.protocol_version.map(|version| format!("--protocol-version={version}")))
+            .base_port(self.base_port)
+            .folder(folder)
+            .create();
+        devnet.validators().map(|node| node_files(&devnet.node_folder(node))).collect()
     }
 }
 

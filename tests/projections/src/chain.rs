@@ -1,13 +1,13 @@
 //! Runs a devnet with load and projections.
 
 use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::process::Command;
 
 use bizra_proto::v1;
 use bizra_proto::v1::events_client::EventsClient;
 use bizra_proto::v1::ledger_client::LedgerClient;
-use bizra_test_support::{Metrics, Process, cpu::children, free_port, hundred_ports, named, wait, wait_for_count};
+use bizra_test_support::devnet::{Devnet, Launcher, Service};
+use bizra_test_support::{Metrics, Process, free_port, named, wait, wait_for_count};
 
 /// Events by height and index.
 pub type Log = BTreeMap<(u64, u32), v1::Event>;
@@ -27,12 +27,9 @@ pub fn wait_for_write(ports: &[u16]) {
 
 /// A devnet of four validators and one full node. All reads go to the full node.
 pub struct Chain {
-    base_port: u16,
     /// The address at which nodes query account history.
     history: String,
-    _held: TcpListener,
-    devnet: Process,
-    folder: tempfile::TempDir,
+    devnet: Devnet,
 }
 
 impl Chain {
@@ -61,30 +58,19 @@ impl Chain {
     }
 
     fn start_in(arguments: &[&str], variables: &[(&str, &str)]) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let (base_port, held) = hundred_ports();
-        let mut command = Command::new(named("BIZRA_NODE_BINARY"));
-        command.args(["devnet", "--full-nodes", "1"]).args(arguments);
-        command.args(["--base-port", &base_port.to_string(), "--dir"]).arg(folder.path().join("devnet"));
-        let history = format!("127.0.0.1:{}", free_port());
-        command.env("BIZRA_HISTORY", format!("http://{history}")).envs(variables.iter().copied());
-        let devnet = Process::start(&command, &folder.path().join("devnet.log"));
-        let chain = Self { folder, base_port, history, _held: held, devnet };
-        for node in 0..5 {
-            let port = chain.monitoring_port(node);
-            wait("a node", || bizra_test_support::http::is_ok(port, "/readyz").then_some(()));
-        }
-        chain
+        let (mut program, history) = (Command::new(named("BIZRA_NODE_BINARY")), format!("127.0.0.1:{}", free_port()));
+        program.env("BIZRA_HISTORY", format!("http://{history}")).envs(variables.iter().copied());
+        Self { history, devnet: Launcher::of(program).full_nodes(1).args(arguments).start() }
     }
 
     /// Returns the process IDs of the nodes.
     pub fn processes(&self) -> Vec<u32> {
-        children(self.devnet.pid()).unwrap()
+        self.devnet.pids()
     }
 
     /// Returns the gRPC URL of a node. Node 4 is the full node.
     pub fn grpc(&self, node: u16) -> String {
-        format!("http://127.0.0.1:{}", self.base_port + 10 * node + 1)
+        self.devnet.url(node.into())
     }
 
     /// Returns the address on which a projection must listen to serve account history.
@@ -99,17 +85,17 @@ impl Chain {
 
     /// Returns the REST port of a node.
     pub fn rest_port(&self, node: u16) -> u16 {
-        self.base_port + 10 * node + 2
+        self.devnet.port(node.into(), Service::Rest)
     }
 
     /// Returns the metrics port of a node.
     pub fn monitoring_port(&self, node: u16) -> u16 {
-        self.base_port + 10 * node + 4
+        self.devnet.port(node.into(), Service::Monitoring)
     }
 
     /// Returns the key file of the devnet's funded account.
     pub fn key(&self) -> String {
-        self.folder.path().join("devnet/account.key").display().to_string()
+        self.devnet.folder().join("account.key").display().to_string()
     }
 
     /// Runs `bizra-node` as the owner of the devnet's account.
@@ -133,21 +119,20 @@ impl Chain {
     /// applied.
     pub fn load_command(&self, rate: u32, accounts: u32, seconds: u64) -> Command {
         let mut command = Command::new(named("BIZRA_NODE_BINARY"));
-        let targets: Vec<String> = (0..4).map(|node| self.grpc(node)).collect();
         let [rate, accounts, seconds] = [rate.into(), accounts.into(), seconds].map(|number: u64| number.to_string());
         command.args(["load", "--require-all", "--rate", &rate, "--accounts", &accounts, "--duration", &seconds]);
-        command.args(["--target", &targets.join(",")]);
+        command.args(["--target", &self.devnet.validator_urls().join(",")]);
         command
     }
 
     /// Starts a load of 300 transfers per second.
     pub fn load(&self, seconds: u64) -> Process {
-        Process::start(&self.load_command(300, 100, seconds), &self.folder.path().join("load.log"))
+        Process::start(&self.load_command(300, 100, seconds), &self.devnet.scratch().join("load.log"))
     }
 
     /// Starts a load of `rate` transfers per second from 2,000 accounts.
     pub fn load_at(&self, rate: u32, seconds: u64) -> Process {
-        Process::start(&self.load_command(rate, 2_000, seconds), &self.folder.path().join("load.log"))
+        Process::start(&self.load_command(rate, 2_000, seconds), &self.devnet.scratch().join("load.log"))
     }
 
     /// Like [`Self::load_at`], but waits until all transfers are applied.
@@ -159,7 +144,7 @@ impl Chain {
     fn projection_command(&self, monitoring: &str, arguments: &[&str]) -> Command {
         let mut projection = Command::new(bizra_test_support::program("bizra-projection"));
         projection.args(arguments).args(["--node", &self.grpc(4), "--genesis"]);
-        projection.arg(self.folder.path().join("devnet/genesis.json")).args(["--monitoring", monitoring]);
+        projection.arg(self.devnet.folder().join("genesis.json")).args(["--monitoring", monitoring]);
         projection
     }
 
@@ -189,7 +174,7 @@ impl Chain {
     /// Like [`Self::projection`], with metrics served at `monitoring`.
     pub fn projection_at(&self, monitoring: &str, arguments: &[&str]) -> Process {
         let log = format!("{}-{}.log", arguments[0], monitoring.replace(':', "-"));
-        Process::start(&self.projection_command(monitoring, arguments), &self.folder.path().join(log))
+        Process::start(&self.projection_command(monitoring, arguments), &self.devnet.scratch().join(log))
     }
 
     /// Runs `bizra-projection` to completion.
@@ -200,7 +185,7 @@ impl Chain {
 
     /// Runs a projection that must stop on its own, and returns its log.
     pub fn failed_projection(&self, arguments: &[&str]) -> String {
-        let log = self.folder.path().join("failed.log");
+        let log = self.devnet.scratch().join("failed.log");
         let projection = Process::start(&self.projection_command("127.0.0.1:0", arguments), &log);
         wait("the projection to stop", || projection.has_ended().then_some(()));
         std::fs::read_to_string(log).unwrap()

@@ -1,12 +1,13 @@
-//! Helpers shared by the test and benchmark crates: ports, child processes, HTTP, metrics and waiting.
+//! Helpers shared by the test and benchmark crates: ports, child processes, devnets, HTTP, metrics and waiting.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a failed helper fails the test")]
 
 pub mod certificates;
-pub mod cpu;
+pub mod devnet;
 pub mod http;
 mod metrics;
 mod paths;
 mod ports;
+pub mod proc;
 mod process;
 mod progress;
 pub mod random;

@@ -1,33 +1,90 @@
-//! Reads the CPU time and the children of processes from `/proc`.
+//! Reads the state and the resource use of processes from `/proc`. A process that has been reaped yields nothing.
 
-/// Returns the CPU time of a process in seconds, with a resolution of 10 ms. It is available until the process is
-/// reaped.
+use std::path::Path;
+
+use procfs::process::{FDTarget, Process, Stat, Task};
+
+/// One thread of a process.
+#[derive(Clone, Debug)]
+pub struct Thread {
+    /// Its ID.
+    pub id: i32,
+    /// The first 15 bytes of its name.
+    pub name: String,
+    /// Its state as in `ps`, such as `R` for runnable and `T` for stopped.
+    pub state: char,
+    /// Its CPU time.
+    pub cpu_seconds: f64,
+}
+
+fn open(process: u32) -> Option<Process> {
+    Process::new(process.cast_signed()).ok()
+}
+
+/// Skips threads that exit in the meantime.
+fn tasks(process: u32) -> impl Iterator<Item = Task> {
+    open(process).and_then(|process| process.tasks().ok()).into_iter().flatten().flatten()
+}
+
+fn seconds(stat: &Stat) -> f64 {
+    (stat.utime + stat.stime) as f64 / procfs::ticks_per_second() as f64
+}
+
+/// Returns the CPU time of a process, with a resolution of 10 ms.
 pub fn cpu_seconds(process: u32) -> Option<f64> {
-    let text = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-    name_and_cpu_seconds(&text).map(|(_, seconds)| seconds)
+    Some(seconds(&open(process)?.stat().ok()?))
+}
+
+/// Returns the start time of a process in ticks since boot. With the PID, it identifies the process.
+pub fn start_ticks(process: u32) -> Option<u64> {
+    Some(open(process)?.stat().ok()?.starttime)
+}
+
+/// Returns the threads of a process. The main thread is the first.
+pub fn threads(process: u32) -> impl Iterator<Item = Thread> {
+    let stats = tasks(process).filter_map(|task| task.stat().ok());
+    stats.map(|stat| Thread { id: stat.pid, state: stat.state, cpu_seconds: seconds(&stat), name: stat.comm })
 }
 
 /// Returns the children of a process. The children of each thread are in the order in which they were started.
-pub fn children(process: u32) -> std::io::Result<Vec<u32>> {
-    let lists: String = thread_files(process, "children")?.collect();
-    Ok(lists.split_whitespace().flat_map(str::parse).collect())
+pub fn children(process: u32) -> Vec<u32> {
+    tasks(process).filter_map(|task| task.children().ok()).flatten().collect()
 }
 
-/// Reads a file such as `stat` for each thread of a process. It skips threads that exit in the meantime.
-pub fn thread_files(process: u32, name: &'static str) -> std::io::Result<impl Iterator<Item = String>> {
-    let threads = std::fs::read_dir(format!("/proc/{process}/task"))?.flatten();
-    Ok(threads.flat_map(move |thread| std::fs::read_to_string(thread.path().join(name))))
+/// Returns the program and the arguments of a process.
+pub fn command_line(process: u32) -> Vec<String> {
+    open(process).and_then(|process| process.cmdline().ok()).unwrap_or_default()
 }
 
-/// Parses the process name and CPU time in seconds from the text of `/proc/PID/stat`.
-pub fn name_and_cpu_seconds(text: &str) -> Option<(&str, f64)> {
-    // The name is in parentheses and may contain any character. User and system time are the 12th and 13th fields after
-    // it.
-    let (before, after) = text.rsplit_once(')')?;
-    let (_, name) = before.split_once('(')?;
-    let mut times = after.split_whitespace().skip(11);
-    let mut ticks = || times.next()?.parse::<f64>().ok();
-    Some((name, (ticks()? + ticks()?) / rustix::param::clock_ticks_per_second() as f64))
+/// Returns the resident memory of a process.
+pub fn resident_bytes(process: u32) -> Option<f64> {
+    Some(open(process)?.status().ok()?.vmrss? as f64 * 1024.0)
+}
+
+/// Returns the peak of [`resident_bytes`].
+pub fn resident_peak_bytes(process: u32) -> Option<f64> {
+    Some(open(process)?.status().ok()?.vmhwm? as f64 * 1024.0)
+}
+
+/// Resets [`resident_peak_bytes`]. A kernel without this feature keeps the old peak.
+pub fn reset_resident_peak(process: u32) {
+    let _ = open(process).map(|process| process.clear_refs(procfs::process::ClearRefs::PeakRSS));
+}
+
+/// Returns the bytes that a process has written to disk.
+pub fn written_bytes(process: u32) -> Option<f64> {
+    Some(open(process)?.io().ok()?.write_bytes as f64)
+}
+
+/// Returns the number of sockets that a process has open.
+pub fn sockets(process: u32) -> usize {
+    let files = open(process).and_then(|process| process.fd().ok()).into_iter().flatten().flatten();
+    files.filter(|file| matches!(file.target, FDTarget::Socket(_))).count()
+}
+
+/// Returns true if a file system is mounted at this path.
+pub fn is_mount_point(path: &Path) -> bool {
+    procfs::mounts().is_ok_and(|mounts| mounts.iter().any(|mount| Path::new(&mount.fs_file) == path))
 }
 
 #[cfg(test)]
@@ -35,10 +92,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cpu_time_is_parsed_for_any_process_name() {
-        let text = "7 (a) b) S 1 7 7 0 -1 4194560 1 0 0 0 250 50 0 0 20 0 1 0 1 1 1";
-        let per_second = rustix::param::clock_ticks_per_second() as f64;
-        assert_eq!(name_and_cpu_seconds(text), Some(("a) b", 300.0 / per_second)));
-        assert_eq!(name_and_cpu_seconds("7 (a S 1"), None);
+    fn this_process_is_read_and_a_missing_one_is_not() {
+        let process = std::process::id();
+        let _socket = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        assert_eq!(threads(process).next().unwrap().id.cast_unsigned(), process);
+        assert!(resident_bytes(process) > Some(4_096.0) && sockets(process) > 0 && cpu_seconds(process).is_some());
+        assert!(is_mount_point(Path::new("/proc")) && !is_mount_point(Path::new("/proc/self")));
+        assert_eq!((cpu_seconds(u32::MAX), children(u32::MAX)), (None, Vec::new()));
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::cpu::children;
+use crate::proc::{children, threads};
 use crate::wait;
 
 /// The time that a process has to exit before it is killed. PostgreSQL waits for its last client.
@@ -24,8 +24,7 @@ pub fn suspend(process: u32) -> std::io::Result<()> {
 
 /// Returns the state of each thread as in `ps`, such as `R` for runnable and `T` for stopped.
 pub fn thread_states(process: u32) -> impl Iterator<Item = char> {
-    let stats = crate::cpu::thread_files(process, "stat").into_iter().flatten();
-    stats.filter_map(|stat| stat.rsplit_once(") ")?.1.chars().next())
+    threads(process).map(|thread| thread.state)
 }
 
 /// A direct child process that is killed when this value is dropped. Use it when the test needs the exit status or the
@@ -77,13 +76,13 @@ impl Process {
     /// Returns the ID of the supervised process.
     pub fn pid(&self) -> u32 {
         // The process is the shell's first child, and `cat` is the second.
-        wait("the shell to start the program", || children(self.shell.id()).unwrap().first().copied())
+        wait("the shell to start the program", || children(self.shell.id()).first().copied())
     }
 
     /// Returns true once the process has exited: the shell has reaped it, and only `cat` is left.
     pub fn has_ended(&self) -> bool {
-        let is_cat = |child| std::fs::read_to_string(format!("/proc/{child}/comm")).is_ok_and(|name| name == "cat\n");
-        children(self.shell.id()).unwrap().first().is_some_and(is_cat)
+        let is_cat = |child: &u32| threads(*child).any(|thread| thread.name == "cat");
+        children(self.shell.id()).first().is_some_and(is_cat)
     }
 
     /// Signals the process to exit, and kills it after `grace`.
@@ -92,7 +91,7 @@ impl Process {
         let deadline = Instant::now() + grace;
         while matches!(self.shell.try_wait(), Ok(None)) {
             if Instant::now() > deadline {
-                let left = children(self.shell.id()).unwrap_or_default();
+                let left = children(self.shell.id());
                 let _ = Command::new("kill").arg("-KILL").args(left.iter().map(u32::to_string)).status();
             }
             std::thread::sleep(Duration::from_millis(5));

@@ -88,7 +88,7 @@ impl S3 {
 
     /// The CPU time that the running server has used, in seconds.
     pub fn cpu_seconds(&self) -> f64 {
-        crate::cpu::cpu_seconds(self.process.as_ref().unwrap().pid()).unwrap()
+        crate::proc::cpu_seconds(self.process.as_ref().unwrap().pid()).unwrap()
     }
 
     /// Kills the server with SIGKILL.

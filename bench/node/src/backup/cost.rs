@@ -7,12 +7,10 @@ use bizra_bench::pairs::difference;
 use bizra_test_support::s3::S3;
 use serde_json::json;
 
-use crate::devnet::VALIDATORS;
 use crate::load::{Run, load_command};
+use crate::nodes::{VALIDATORS, launcher};
 use crate::report::spread;
 use crate::{Arguments, BenchError, write};
-
-const NODES: [&str; 5] = ["v0", "v1", "v2", "v3", "f0"];
 
 pub(crate) fn compare(arguments: &Arguments) -> Result<(), BenchError> {
     let bucket = S3::start_at(Ipv4Addr::LOCALHOST);
@@ -52,9 +50,8 @@ pub(crate) fn compare(arguments: &Arguments) -> Result<(), BenchError> {
 /// Also returns the shares of the CPU time that the backup's thread and the S3 server use. A saturated network loses
 /// them, and they vary much less than its throughput.
 fn measure(arguments: &Arguments, bucket: Option<&S3>) -> Result<(Run, [f64; 2]), BenchError> {
-    let layout = ["--full-nodes", "1", "--accounts", &arguments.accounts.to_string()];
-    let network = super::start(&arguments.node, &layout, &NODES, bucket)?;
-    let targets = (0..VALIDATORS).map(|node| network.url(node));
+    let network = super::start(&arguments.node, launcher(arguments, &arguments.node, 0).full_nodes(1), bucket);
+    let targets = network.devnet.validator_urls();
     let mut load = load_command(&arguments.node, targets, arguments.accounts, (arguments.rate, arguments.duration));
     // The backlog takes several times as long as the load.
     load.args(["--drain", "120"]);

@@ -6,30 +6,28 @@ pub(crate) mod restore;
 use std::path::Path;
 use std::process::Command;
 
+use bizra_test_support::devnet::Launcher;
 use bizra_test_support::s3::{BUCKET, S3};
 use bizra_test_support::{wait, wait_for_count};
 
-use crate::BenchError;
 use crate::nodes::Nodes;
 
-/// Starts the nodes with these names, of which the last writes a backup to `bucket`. `arguments` must make `devnet`
-/// create the nodes.
-fn start(node: &Path, arguments: &[&str], names: &[&str], bucket: Option<&S3>) -> Result<Nodes, BenchError> {
-    let mut nodes = Nodes::create(node, arguments)?;
-    for name in names {
+/// Starts the nodes, of which the last writes a backup to `bucket`.
+fn start(node: &Path, launcher: Launcher, bucket: Option<&S3>) -> Nodes {
+    let mut nodes = Nodes::create(launcher);
+    for remaining in nodes.devnet.nodes().rev() {
         let mut run = Command::new(node);
         run.arg("run");
-        if let Some(bucket) = bucket.filter(|_| names.last() == Some(name)) {
+        if let Some(bucket) = bucket.filter(|_| remaining == 0) {
             run.args(["--backup", &backup_url(&nodes)]).envs(bucket.settings("writer", "writer"));
         }
-        nodes.start(name, &mut run);
+        nodes.start_next(&mut run);
     }
-    nodes.wait_ready();
-    Ok(nodes)
+    nodes
 }
 
 fn backup_url(nodes: &Nodes) -> String {
-    format!("{BUCKET}/{}", nodes.folder().file_name().unwrap_or_default().display())
+    format!("{BUCKET}/{}", nodes.devnet.scratch().file_name().unwrap_or_default().display())
 }
 
 /// Waits until the backup of the node `writer` reaches the first node's current height.

@@ -9,6 +9,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use bizra_client::Client;
+use bizra_test_support::devnet::Launcher;
 use bizra_test_support::random::Random;
 use bizra_test_support::s3::S3;
 use bizra_test_support::{Progress, wait_for_count};
@@ -41,7 +42,7 @@ pub(crate) fn measure(arguments: &Arguments, accounts: u64) -> Result<bool, Benc
 }
 
 fn restore(node: &Path, bucket: &S3, accounts: u64) -> Result<Value, BenchError> {
-    let network = start(node, &["--validators", "1", "--opaque"], &["v0"], Some(bucket))?;
+    let network = start(node, Launcher::new(node).validators(1).args(["--opaque"]), Some(bucket));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| BenchError::Io("a runtime".to_owned(), error))?;
     let genesis_hash =
@@ -72,8 +73,9 @@ fn random_bytes<const N: usize>(random: &mut Random) -> [u8; N] {
 
 /// Funds the accounts, then makes each pay random others. Returns the genesis hash.
 async fn produce(network: &Nodes, accounts: u64) -> Result<String, Box<dyn std::error::Error>> {
-    let funder = bizra_client::Signer::from_key_file(network.folder().join("account.key"))?.address();
-    let (client, chain) = (Client::connect(&network.url(0)).await?, ChainId::new(OPAQUE_CHAIN).ok_or("no chain ID")?);
+    let funder = bizra_client::Signer::from_key_file(network.devnet.folder().join("account.key"))?.address();
+    let (client, chain) =
+        (Client::connect(&network.devnet.url(0)).await?, ChainId::new(OPAQUE_CHAIN).ok_or("no chain ID")?);
     let (mut random, mut reported) = (Random::new(u64::MAX), Instant::now());
     for round in 0..TRANSFERS_PER_ACCOUNT {
         for first in (0..accounts).step_by(TRANSFERS_PER_REQUEST as usize) {

@@ -6,12 +6,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use bizra_test_support::KillOnDrop;
+use bizra_test_support::proc::children;
 use serde_json::json;
 
 use crate::BenchError;
-use crate::devnet::VALIDATORS;
-use crate::load::{KillOnDrop, Run};
-use crate::usage::{Watch, children};
+use crate::load::Run;
+use crate::nodes::VALIDATORS;
+use crate::usage::Watch;
 
 /// Transaction size, the same as BIZRA's.
 pub(crate) const TRANSACTION_BYTES: u32 = 256;
@@ -198,7 +200,7 @@ impl<'a> Network<'a> {
             .stderr(Stdio::null())
             .spawn()
             .map_err(failed(&program))?;
-        KillOnDrop(load).wait().map_err(failed(&program))?;
+        KillOnDrop(load).0.wait().map_err(failed(&program))?;
         let usage = watch.finish()?;
         std::thread::sleep(DRAIN);
         self.stop()?;
@@ -223,7 +225,7 @@ impl<'a> Network<'a> {
     }
 
     fn watch(&self) -> Result<Watch, BenchError> {
-        Watch::start(children(self.child.id())?, None)
+        Watch::start(children(self.child.id()), None)
     }
 
     /// Closes the pipe and waits for `peer-network` to exit.

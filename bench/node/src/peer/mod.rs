@@ -1,18 +1,18 @@
 //! Compares BIZRA with CometBFT in alternating measurements, with the same rates, transaction size and machine.
 //!
 //! Each measurement uses a new network of four validators. Every subject climbs the same rates until it no longer keeps
-//! up. Rates between the rungs are tried after that.
+//! up. Rates between the rungs are tried after that. Finally, each subject's peak is measured in longer runs.
 
 pub(crate) mod comet;
 mod ladder;
 mod verdict;
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::devnet::Devnet;
 use crate::load::Run;
+use crate::nodes::{Nodes, launcher};
 use crate::{Arguments, BenchError, Mode, cores, write};
 use comet::{Application, Network, Programs, Settings};
 use ladder::{Ladder, Outcome};
@@ -27,6 +27,13 @@ const REFINEMENTS: u32 = 2;
 /// Duration of a measurement, in seconds.
 const SECONDS: u32 = 10;
 const SECONDS_QUICK: u32 = 4;
+
+/// Duration of a measurement of the peak, in seconds. CometBFT's blocks take seconds there, so a short one has too few.
+const PEAK_SECONDS: u32 = 40;
+const PEAK_RUNS: usize = 3;
+
+/// The load that measures a peak, relative to the highest throughput so far.
+const PEAK_LOAD: f64 = 1.15;
 
 /// Transactions per second and seconds of the warm-up that establishes connections before each measurement.
 pub(crate) const WARM_UP: (u32, u32) = (1_000, 2);
@@ -78,6 +85,8 @@ struct Side {
     seconds: u32,
     ladder: Ladder,
     runs: Vec<Run>,
+    /// The long runs above the subject's capacity.
+    peaks: Vec<Run>,
     failures: Vec<String>,
 }
 
@@ -116,15 +125,19 @@ impl Subject {
     }
 }
 
+/// Classifies a run that offered transactions for `seconds`.
+fn outcome(run: &Run, seconds: u32) -> Outcome {
+    let kept_up = run.all_applied() && run.number("/elapsedSeconds") <= f64::from(seconds) + TAIL_MAX;
+    match kept_up {
+        true if run.number("/latencyMilliseconds/p99") < P99_MAX => Outcome::InTime,
+        true => Outcome::Late,
+        false => Outcome::Overloaded,
+    }
+}
+
 impl Side {
-    /// Classifies a run that offered transactions for `seconds`.
     fn outcome(&self, run: &Run) -> Outcome {
-        let kept_up = run.all_applied() && run.number("/elapsedSeconds") <= f64::from(self.seconds) + TAIL_MAX;
-        match kept_up {
-            true if run.number("/latencyMilliseconds/p99") < P99_MAX => Outcome::InTime,
-            true => Outcome::Late,
-            false => Outcome::Overloaded,
-        }
+        outcome(run, self.seconds)
     }
 
     /// Transactions finalized per second. For a run within the latency limit this is the offered rate, because the wait
@@ -136,8 +149,35 @@ impl Side {
         }
     }
 
+    /// The median of the long runs, or the highest throughput of the short ones if there are none.
     fn finalised_max(&self) -> f64 {
-        self.runs.iter().map(|run| self.carried(run)).fold(0.0, f64::max)
+        let mut peaks: Vec<f64> = self.peak_rates().collect();
+        peaks.sort_by(f64::total_cmp);
+        peaks.get(peaks.len() / 2).copied().unwrap_or_else(|| self.highest())
+    }
+
+    fn peak_rates(&self) -> impl Iterator<Item = f64> {
+        self.peaks.iter().map(|run| run.number("/finalisedPerSecond"))
+    }
+
+    fn highest(&self) -> f64 {
+        self.runs.iter().map(|run| self.carried(run)).chain(self.peak_rates()).fold(0.0, f64::max)
+    }
+
+    /// Adds a long run. One that keeps up only shows a lower bound, so it is repeated with more load.
+    fn measure_peak(&mut self, bench: &Arguments, programs: &Programs) -> Result<(), BenchError> {
+        let mut rate = self.highest();
+        loop {
+            rate *= PEAK_LOAD;
+            let offered = Duration::from_secs_f64(rate).as_secs().max(1) as u32;
+            let run = measure(bench, programs, self.subject, offered, PEAK_SECONDS)?;
+            let outcome = outcome(&run, PEAK_SECONDS);
+            verdict::print_run(self.subject, &run, outcome);
+            if outcome == Outcome::Overloaded {
+                self.peaks.push(run);
+                return Ok(());
+            }
+        }
     }
 
     /// Highest throughput among the runs within the latency limit.
@@ -169,7 +209,8 @@ pub(crate) fn compare(bench: &Arguments, arguments: &PeerArguments) -> Result<bo
         .filter(|subject| subject.belongs_to(bench.mode))
         .map(|subject| {
             let refinements = if arguments.quick { 0 } else { subject.refinements() };
-            Side { subject, seconds, ladder: Ladder::new(rungs(), refinements), runs: Vec::new(), failures: Vec::new() }
+            let ladder = Ladder::new(rungs(), refinements);
+            Side { subject, seconds, ladder, runs: Vec::new(), peaks: Vec::new(), failures: Vec::new() }
         })
         .collect();
     let check = bizra_signature_cost::measure().map_err(BenchError::Signatures)?;
@@ -200,6 +241,11 @@ pub(crate) fn compare(bench: &Arguments, arguments: &PeerArguments) -> Result<bo
             }
         }
     }
+    for _ in 0..if arguments.quick { 0 } else { PEAK_RUNS } {
+        for side in sides.iter_mut().filter(|side| side.subject.refinements() > 0 && !side.runs.is_empty()) {
+            side.measure_peak(bench, &arguments.programs)?;
+        }
+    }
     let verdicts = verdict::evaluate(&sides, check);
     verdicts.print();
     let document = json!({
@@ -211,6 +257,7 @@ pub(crate) fn compare(bench: &Arguments, arguments: &PeerArguments) -> Result<bo
         "sides": sides.iter().map(|side| json!({
             "name": side.subject.name(),
             "runs": side.runs.iter().map(|run| side.json(run)).collect::<Vec<_>>(),
+            "peaks": side.peaks.iter().map(Run::json).collect::<Vec<_>>(),
             "failures": side.failures,
             "finalisedPerSecondMax": side.finalised_max(),
             "finalisedPerSecondInTimeMax": side.finalised_in_time_max(),
@@ -234,11 +281,9 @@ fn measure(
     let node = &bench.node;
     match subject {
         Subject::Ours(mode) => {
-            let mut network = Devnet::start(node, bench.accounts, bench.base_port, mode, directory.path())?;
+            let network = Nodes::start(launcher(bench, node, 0), mode);
             Run::measure(node, &network, bench.accounts, warm_rate, warm_seconds)?;
-            let run = Run::measure(node, &network, bench.accounts, rate, seconds)?;
-            network.stop()?;
-            Ok(run)
+            Run::measure(node, &network, bench.accounts, rate, seconds)
         }
         Subject::Comet(settings, application) => {
             let mut network = Network::start(programs, settings, application, directory.path())?;

@@ -6,8 +6,9 @@ use super::comet::{Application, Settings};
 use super::ladder::Outcome;
 use super::{Mode, Side, Subject};
 use crate::cores;
-use crate::devnet::VALIDATORS;
 use crate::load::Run;
+use crate::nodes::VALIDATORS;
+use crate::report::spread;
 use bizra_signature_cost::CheckCost;
 
 /// Minimum ratio of `signed` throughput to that of CometBFT with signature verification.
@@ -16,6 +17,9 @@ const SIGNED_MIN: f64 = 8.0;
 const CEILING_SHARE_MIN: f64 = 0.65;
 /// Minimum ratio of `opaque` throughput to that of CometBFT without signature verification.
 const OPAQUE_MIN: f64 = 3.0;
+
+/// Minimum ratio of a subject's lowest peak to its highest, so that they agree within 15 %.
+const AGREEMENT_MIN: f64 = 1.0 / 1.15;
 
 /// Label for the throughput at the highest rate within the latency limit.
 const IN_TIME: &str = "rate with P99 below 500 ms";
@@ -92,7 +96,16 @@ pub(super) fn evaluate(sides: &[Side], check: CheckCost) -> Verdicts {
             verdicts.push(ours.takes_part(ours.ours).then(|| ours.least_lead(point, &tuned)));
         }
     }
-    Verdicts(verdicts.into_iter().flatten().collect())
+    Verdicts(verdicts.into_iter().flatten().chain(sides.iter().filter_map(agreement)).collect())
+}
+
+fn agreement(side: &Side) -> Option<Verdict> {
+    let (least, most) = spread(&side.peaks, |run| run.number("/finalisedPerSecond"));
+    (!side.peaks.is_empty()).then(|| Verdict {
+        what: format!("{}, lowest peak relative to the highest ({least:.0} / {most:.0})", side.subject.name()),
+        value: Some(least / most),
+        aim: Some(AGREEMENT_MIN),
+    })
 }
 
 /// Compares one BIZRA mode with the other subjects.
@@ -171,7 +184,7 @@ impl Verdicts {
         for verdict in &self.0 {
             let label = verdict.met().map_or("       ", |met| if met { "met    " } else { "missed " });
             let value = verdict.value.map(|value| format!(": {value:.2}")).unwrap_or_default();
-            let aim = verdict.aim.map(|aim| format!(", target at least {aim}")).unwrap_or_default();
+            let aim = verdict.aim.map(|aim| format!(", target at least {aim:.2}")).unwrap_or_default();
             println!("  {label}{}{value}{aim}", verdict.what);
         }
     }

@@ -3,19 +3,20 @@
 //! Each measurement uses a new network of four validators, whose connections all pass through [`relay`]s. BIZRA's
 //! validators connect through their peering ports. Clients have no delay to the validators.
 
-mod relay;
+pub(crate) mod relay;
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use bizra_proto::configuration::{Configuration, PeeringConfiguration};
+use bizra_proto::configuration::PeeringConfiguration;
+use bizra_test_support::devnet::{Launcher, Service};
 use serde_json::{Value, json};
 
-use crate::devnet::VALIDATORS;
 use crate::load::{Run, load_command};
-use crate::nodes::{Nodes, SPARE};
+use crate::nodes::{Nodes, launcher};
 use crate::peer::WARM_UP;
 use crate::peer::comet::{self, Application, Programs, Settings};
 use crate::report::spread;
@@ -68,7 +69,7 @@ pub(crate) fn compare(bench: &Arguments, arguments: &RegionsArguments) -> Result
     let (mut results, mut missed) = (Vec::new(), Vec::new());
     for &delay in &arguments.delays {
         let (mut ours, mut theirs) = (Series::default(), Series::default());
-        let relays = || Relays::new(Duration::from_millis(delay)).map_err(relay_failed);
+        let relays = || relays(Duration::from_millis(delay));
         for _ in 0..bench.runs {
             ours.0.push(measure_bizra(bench, &relays()?)?);
             theirs.0.push(measure_comet(bench, &arguments.programs, &relays()?)?);
@@ -92,6 +93,10 @@ pub(crate) fn compare(bench: &Arguments, arguments: &RegionsArguments) -> Result
     Ok(missed.is_empty())
 }
 
+pub(crate) fn relays(delay: Duration) -> Result<Relays, BenchError> {
+    Relays::new(delay).map_err(relay_failed)
+}
+
 fn relay_failed(error: std::io::Error) -> BenchError {
     BenchError::Io("a relay".to_owned(), error)
 }
@@ -110,10 +115,18 @@ fn measure(
 }
 
 fn measure_bizra(bench: &Arguments, relays: &Relays) -> Result<Run, BenchError> {
-    let mut nodes = Nodes::create(&bench.node, &["--accounts", &bench.accounts.to_string()])?;
-    let mut seeds = Vec::new();
-    for index in 0..VALIDATORS {
-        let (name, listen) = (format!("v{index}"), SocketAddr::from((Ipv4Addr::LOCALHOST, nodes.port(index, SPARE))));
+    let nodes = start_behind(relays, &bench.node, launcher(bench, &bench.node, 0))?;
+    measure(bench, relays, |load| {
+        let command = load_command(&bench.node, nodes.devnet.validator_urls(), bench.accounts, load);
+        Run::of(command, load.0, || nodes.watch())
+    })
+}
+
+/// Starts validators of the build `node` that reach each other only through the relays.
+pub(crate) fn start_behind(relays: &Relays, node: &Path, launcher: Launcher) -> Result<Nodes, BenchError> {
+    let (mut nodes, mut seeds) = (Nodes::create(launcher), Vec::new());
+    for index in nodes.devnet.validators() {
+        let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, nodes.devnet.port(index, Service::Peering)));
         let address = relays.add((Ipv4Addr::LOCALHOST, 0).into(), listen).map_err(relay_failed)?.to_string();
         seeds.push(address.clone());
         let peering = PeeringConfiguration {
@@ -124,22 +137,20 @@ fn measure_bizra(bench: &Arguments, relays: &Relays) -> Result<Run, BenchError> 
             allow_loopback: true,
             ..PeeringConfiguration::default()
         };
-        let file = nodes.configuration_file(&name);
-        use_only_peering(&file, peering)
+        let file = nodes.devnet.configuration_file(index);
+        use_only_peering(&file, &peering)
             .map_err(|error| BenchError::Network(format!("{}: {error}", file.display())))?;
-        nodes.start(&name, Command::new(&bench.node).arg("run"));
+        nodes.start_next(Command::new(node).arg("run"));
     }
-    nodes.wait_ready();
-    measure(bench, relays, |load| {
-        let targets = (0..VALIDATORS).map(|node| nodes.url(node));
-        Run::of(load_command(&bench.node, targets, bench.accounts, load), load.0, || nodes.watch())
-    })
+    Ok(nodes)
 }
 
-fn use_only_peering(file: &std::path::Path, peering: PeeringConfiguration) -> Result<(), Box<dyn std::error::Error>> {
-    let local: Configuration = toml::from_str(&fs::read_to_string(file)?)?;
-    let remote = Configuration { tls: None, peers: Vec::new(), peering: Some(peering), ..local };
-    Ok(fs::write(file, toml::to_string(&remote)?)?)
+/// Edits the file as plain TOML, because an earlier release would reject the settings that it does not know.
+fn use_only_peering(file: &Path, peering: &PeeringConfiguration) -> Result<(), Box<dyn std::error::Error>> {
+    let mut settings: toml::Table = toml::from_str(&fs::read_to_string(file)?)?;
+    settings.retain(|name, _| !matches!(name, "tls" | "peers"));
+    settings.insert("peering".to_owned(), toml::Value::try_from(peering)?);
+    Ok(fs::write(file, toml::to_string(&settings)?)?)
 }
 
 fn measure_comet(bench: &Arguments, programs: &Programs, relays: &Relays) -> Result<Run, BenchError> {

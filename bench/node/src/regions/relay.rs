@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep_until};
 const READ_BYTES: usize = 64 << 10;
 
 /// Relays with the same one-way delay. Dropping them closes all connections.
-pub(super) struct Relays {
+pub(crate) struct Relays {
     runtime: Runtime,
     link: Arc<Link>,
 }

@@ -5,6 +5,7 @@
 use std::time::Instant;
 
 use bizra_edge::Sdk;
+use bizra_test_support::proc::resident_peak_bytes;
 use serde_json::{Value, json};
 
 use crate::setup::{Database, RECIPIENT, Setup, expect_applied};
@@ -68,8 +69,7 @@ fn pay_once(setup: &mut Setup, sdk: Sdk, store: &str) -> Run {
     worker.pay(RECIPIENT, [(setup.next_serial(), 1)]);
     expect_applied(&worker);
     let milliseconds = started.elapsed().as_secs_f64() * 1_000.0;
-    let status = std::fs::read_to_string(format!("/proc/{}/status", worker.pid())).unwrap();
-    let peak_kibibytes = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB")).unwrap();
+    let peak_mebibytes = resident_peak_bytes(worker.pid()).unwrap() / f64::from(1 << 20);
     worker.finish();
-    Run { milliseconds, peak_mebibytes: peak_kibibytes.trim().parse::<f64>().unwrap() / 1_024.0 }
+    Run { milliseconds, peak_mebibytes }
 }

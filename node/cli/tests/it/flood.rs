@@ -7,6 +7,7 @@ use std::time::Instant;
 use bizra_hostile::Hostile;
 use bizra_hostile::frames::{expensive_requests, forgeries};
 use bizra_hostile::raw::{CONSENSUS_LANE, DATA_LANE};
+use bizra_test_support::proc::resident_peak_bytes;
 
 use crate::common::devnet::Devnet;
 use crate::common::waiting::wait;
@@ -15,7 +16,7 @@ const HONEST: usize = 3;
 /// A peer's budget in the consensus lane: both the burst size and the rate in frames per second.
 const FRAMES: f64 = 2_048.0;
 /// The default memory limit of a pod.
-const RESIDENT_MAX_KIBIBYTES: u64 = 1 << 20;
+const RESIDENT_MAX_BYTES: f64 = (1 << 30) as f64;
 
 /// Sends transfers to the honest validators and asserts that all are applied.
 fn pay(devnet: &Devnet) {
@@ -34,13 +35,6 @@ fn counted(devnet: &Devnet, name: &str) {
     for node in 0..HONEST {
         wait(&format!("{name} of v{node}"), || (metric(devnet, node, name, &[]) > 0.0).then_some(()));
     }
-}
-
-/// Returns the peak resident memory of a node.
-fn resident_kibibytes(devnet: &Devnet, node: usize) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", devnet.pid(node))).unwrap();
-    let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
-    line.split_whitespace().nth(1).unwrap().parse().unwrap()
 }
 
 #[test]
@@ -81,7 +75,7 @@ fn three_honest_validators_continue_while_the_fourth_floods_them() {
         let log = devnet.log(node);
         let mut bans = log.lines().filter(|line| line.contains("a peer is banned"));
         assert!(bans.all(|line| line.contains("v3")), "an honest peer was banned:\n{log}");
-        let resident = resident_kibibytes(&devnet, node);
-        assert!(resident < RESIDENT_MAX_KIBIBYTES, "v{node} used {resident} KiB");
+        let resident = resident_peak_bytes(devnet.pid(node)).unwrap();
+        assert!(resident < RESIDENT_MAX_BYTES, "v{node} used {resident} bytes");
     }
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use bizra_chain::light::Link;
 use bizra_simplex::types::Epoch;
-use bizra_test_support::cpu::cpu_seconds;
+use bizra_test_support::proc::cpu_seconds;
 
 use super::memory::MemoryStore;
 use super::{Backed, WORK_TIME, run_for, scratch, setup, source};

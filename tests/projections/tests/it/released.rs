@@ -5,7 +5,8 @@ use std::path::Path;
 use std::process::Command;
 
 use bizra_projections::Postgres;
-use bizra_test_support::{HANG_TIMEOUT, Process, Progress, free_port, http, hundred_ports, named, repository, wait};
+use bizra_test_support::devnet::{Devnet, Launcher};
+use bizra_test_support::{HANG_TIMEOUT, Process, Progress, free_port, named, repository};
 use tempfile::TempDir;
 use tokio_postgres::Client;
 
@@ -25,11 +26,11 @@ fn restore(commit: &str) -> (TempDir, Postgres) {
     (folder, postgres)
 }
 
-/// Returns the process and its gRPC URL.
-fn start_devnet(folder: &Path, port: u16) -> (Process, String) {
-    let mut devnet = Command::new(named("BIZRA_NODE_BINARY"));
-    devnet.args(["devnet", "--validators", "1", "--base-port", &port.to_string(), "--dir"]).arg(folder);
-    (Process::start(&devnet, &folder.join("devnet.log")), format!("http://127.0.0.1:{}", port + 1))
+/// Returns the devnet and its gRPC URL.
+fn start_devnet(folder: &Path) -> (Devnet, String) {
+    let devnet = Launcher::new(named("BIZRA_NODE_BINARY")).validators(1).folder(folder).start();
+    let url = devnet.url(0);
+    (devnet, url)
 }
 
 fn projection_command(mode: &str, postgres: &Postgres, node: &str, folder: &Path) -> Command {
@@ -67,14 +68,12 @@ async fn a_released_projection_with_assets_keeps_its_rows_continues_and_equals_a
     let before = results(&client, &queries).await;
     assert_eq!(before.iter().filter(|rows| !rows.is_empty()).count(), 8);
 
-    let (port, _held) = hundred_ports();
-    let (_devnet, node) = start_devnet(folder.path(), port);
+    let (_devnet, node) = start_devnet(folder.path());
     let projection = |mode: &str| projection_command(mode, &postgres, &node, folder.path());
     let _projection = Process::start(&projection("postgres"), &folder.path().join("projection.log"));
     reach(&client, height + 5).await;
     assert_eq!(results(&client, &queries).await, before);
 
-    wait("the node to be ready", || http::is_ok(port + 4, "/readyz").then_some(()));
     let mut mint = Command::new(named("BIZRA_NODE_BINARY"));
     mint.args(["tx", "submit", "--wait", &HANG_TIMEOUT.as_secs().to_string(), "--node", &node, "--output", "json"]);
     let output = mint.arg(folder.path().join("expected/mint.hex")).output().unwrap();
@@ -112,8 +111,7 @@ async fn a_released_projection_keeps_its_rows_and_readers_and_then_projects_asse
     let before = transactions().await;
     assert!(height > 96 && before.len() > 480, "height {height}, {} transactions", before.len());
 
-    let (port, _held) = hundred_ports();
-    let (_devnet, node) = start_devnet(folder.path(), port);
+    let (_devnet, node) = start_devnet(folder.path());
     let key = folder.path().join("owner.key").display().to_string();
     let projection = |mode: &str| projection_command(mode, &postgres, &node, folder.path());
     let _projection = Process::start(&projection("postgres"), &folder.path().join("projection.log"));

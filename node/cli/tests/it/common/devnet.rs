@@ -2,26 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::net::TcpListener;
 use std::ops::Range;
 use std::process::Command;
 
 use bizra_node::configuration::{Configuration, LoadedGenesis};
-use bizra_test_support::{HANG_TIMEOUT, Metrics, http, hundred_ports, wait, wait_for_count};
+use bizra_test_support::devnet::{self, Launcher, Service};
+use bizra_test_support::{HANG_TIMEOUT, Metrics, http, wait_for_count};
 
 use super::process::{Process, command};
 
-const PEERS: u16 = 0;
-const GRPC: u16 = 1;
-const HTTP: u16 = 2;
-const MONITORING: u16 = 4;
-const PEERING: u16 = 5;
-
 pub(crate) struct Devnet {
-    base_port: u16,
-    /// Reserves the block of 100 ports by holding the last one.
-    _ports: TcpListener,
-    validators: usize,
+    layout: devnet::Devnet,
     nodes: BTreeMap<usize, Process>,
     folder: tempfile::TempDir,
 }
@@ -48,23 +39,9 @@ impl Devnet {
     }
 
     /// Like [`Self::in_folder`], with another `bizra-node` program.
-    pub(crate) fn made_by(
-        mut program: Command,
-        folder: tempfile::TempDir,
-        validators: u16,
-        arguments: &[&str],
-    ) -> Self {
-        let (base_port, ports) = hundred_ports();
-        let (count, port) = (validators.to_string(), base_port.to_string());
-        let general = ["devnet", "--validators", &count, "--duration", "1", "--base-port", &port, "--dir"];
-        let output = program.args(general).arg(folder.path()).args(arguments).output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        let nodes = BTreeMap::new();
-        Self { folder, base_port, _ports: ports, validators: validators.into(), nodes }
-    }
-
-    fn name(&self, node: usize) -> String {
-        node.checked_sub(self.validators).map_or_else(|| format!("v{node}"), |full_node| format!("f{full_node}"))
+    pub(crate) fn made_by(program: Command, folder: tempfile::TempDir, validators: u16, arguments: &[&str]) -> Self {
+        let layout = Launcher::of(program).validators(validators.into()).folder(folder.path()).args(arguments).create();
+        Self { layout, nodes: BTreeMap::new(), folder }
     }
 
     /// Returns the path of a file of the devnet, such as `genesis.json` or the first node's directory `v0`.
@@ -73,7 +50,7 @@ impl Devnet {
     }
 
     pub(crate) fn configuration_file(&self, node: usize) -> String {
-        self.path(&format!("{}/node.toml", self.name(node)))
+        self.path(&format!("{}/node.toml", self.layout.name(node)))
     }
 
     pub(crate) fn configuration(&self, node: usize) -> Configuration {
@@ -120,45 +97,46 @@ impl Devnet {
     }
 
     pub(crate) fn log_file(&self, node: usize) -> String {
-        self.path(&format!("{}/test.log", self.name(node)))
+        self.path(&format!("{}/test.log", self.layout.name(node)))
     }
 
     pub(crate) fn log(&self, node: usize) -> String {
         fs::read_to_string(self.log_file(node)).unwrap_or_default()
     }
 
-    fn port(&self, node: usize, service: u16) -> u16 {
-        self.base_port + 10 * u16::try_from(node).unwrap() + service
-    }
-
     /// Returns the port on which a node accepts peer connections.
     pub(crate) fn peer_port(&self, node: usize) -> u16 {
-        self.port(node, PEERS)
+        self.layout.port(node, Service::Peers)
     }
 
     /// Returns a free port for a node's peering. The next one is free too.
     pub(crate) fn peering_port(&self, node: usize) -> u16 {
-        self.port(node, PEERING)
+        self.layout.port(node, Service::Peering)
     }
 
     /// Returns a node's view of the other clusters.
     pub(crate) fn peers(&self, node: usize) -> Option<serde_json::Value> {
-        serde_json::from_str(&http::get(self.port(node, MONITORING), "/peers")?.1).ok()
+        serde_json::from_str(&http::get(self.layout.port(node, Service::Monitoring), "/peers")?.1).ok()
     }
 
     /// Returns the URL of a node's gRPC API.
     pub(crate) fn url(&self, node: usize) -> String {
-        format!("http://127.0.0.1:{}", self.port(node, GRPC))
+        self.layout.url(node)
     }
 
     /// Sends a GET request to a node's REST API and returns the status and body.
     pub(crate) fn get(&self, node: usize, path: &str) -> Option<(u16, String)> {
-        http::get(self.port(node, HTTP), path)
+        http::get(self.layout.port(node, Service::Rest), path)
     }
 
     /// Sends a POST request to a node's REST API and returns the status and body.
     pub(crate) fn post(&self, node: usize, path: &str, body: &str) -> Option<(u16, String)> {
-        http::post(self.port(node, HTTP), path, &[("Content-Type", "application/json")], body.as_bytes())
+        http::post(
+            self.layout.port(node, Service::Rest),
+            path,
+            &[("Content-Type", "application/json")],
+            body.as_bytes(),
+        )
     }
 
     /// Fetches a JSON document from a node's REST API.
@@ -167,7 +145,7 @@ impl Devnet {
     }
 
     pub(crate) fn metrics(&self, node: usize) -> Option<Metrics> {
-        Metrics::scrape(self.port(node, MONITORING))
+        self.layout.metrics(node)
     }
 
     /// Returns the sum of all series of a counter or gauge, or `None` if the node does not respond.
@@ -181,25 +159,23 @@ impl Devnet {
     }
 
     pub(crate) fn wait_height(&self, node: usize, height: u64) -> u64 {
-        wait_for_count(&format!("the height of {}", self.name(node)), height, || self.height(node))
+        wait_for_count(&format!("the height of {}", self.layout.name(node)), height, || self.height(node))
     }
 
     /// Waits until a node has executed `count` transactions since it started.
     pub(crate) fn wait_executed(&self, node: usize, count: u64) -> u64 {
-        let what = format!("the receipts of {}", self.name(node));
+        let what = format!("the receipts of {}", self.layout.name(node));
         wait_for_count(&what, count, || self.count(node, "bizra_ledger_receipts_total"))
     }
 
     /// Returns the body of a node's readiness probe.
     pub(crate) fn readiness(&self, node: usize) -> Option<String> {
-        Some(http::get(self.port(node, MONITORING), "/readyz")?.1)
+        Some(http::get(self.layout.port(node, Service::Monitoring), "/readyz")?.1)
     }
 
     /// Waits until a node is ready. It accepts no transactions before that.
     pub(crate) fn wait_ready(&self, node: usize) {
-        wait(&format!("{} to be ready", self.name(node)), || {
-            http::is_ok(self.port(node, MONITORING), "/readyz").then_some(())
-        });
+        self.layout.wait_ready([node]);
     }
 
     /// Returns a command that sends transfers to the first `nodes` nodes.

@@ -84,10 +84,9 @@ impl Archived {
     /// Gives the validators the replay's low priority. On a saturated machine, the chain would otherwise outrun it.
     fn lower_priority_of_validators(&self) {
         for node in 0..self.archive {
-            for thread in fs::read_dir(format!("/proc/{}/task", self.devnet.pid(node))).into_iter().flatten().flatten()
-            {
+            for thread in bizra_test_support::proc::threads(self.devnet.pid(node)) {
                 // The thread may have ended.
-                let _ = setpriority_process(Pid::from_raw(thread.file_name().to_str().unwrap().parse().unwrap()), 10);
+                let _ = setpriority_process(Pid::from_raw(thread.id), 10);
             }
         }
     }
