@@ -48,20 +48,19 @@ pub fn genesis_accounts(seed: &str, count: u32, balance: u64) -> Vec<GenesisAcco
         address: owner_key::address(key).to_string(),
         balance: balance.to_string(),
     };
-    derive(seed, count).iter().map(account).collect()
+    derive(seed, &Vec::from_iter(0..count)).iter().map(account).collect()
 }
 
-/// The first `count` keys of a seed.
-pub(super) fn derive(seed: &str, count: u32) -> Vec<SigningKey> {
+/// The keys of a seed that have these numbers.
+pub(super) fn derive(seed: &str, numbers: &[u32]) -> Vec<SigningKey> {
     let key = |index: u32| {
         let hash = Sha256::new().chain_update(KEY_DOMAIN).chain_update(index.to_be_bytes()).chain_update(seed);
         SigningKey::from(<[u8; 32]>::from(hash.finalize()))
     };
     let mut keys = Vec::new();
-    for first in (0..count).step_by(ACCOUNTS_PER_REPORT) {
-        let indexes: Vec<u32> = (first..count).take(ACCOUNTS_PER_REPORT).collect();
-        keys.extend(parallel::filter_map(&indexes, |index| Some(key(*index))));
-        report("derived the keys of", keys.len(), count as usize);
+    for group in numbers.chunks(ACCOUNTS_PER_REPORT) {
+        keys.extend(parallel::filter_map(group, |number| Some(key(*number))));
+        report("derived the keys of", keys.len(), numbers.len());
     }
     keys
 }

@@ -8,6 +8,7 @@ mod answers;
 mod asset;
 mod funding;
 mod parallel;
+mod parties;
 mod plan;
 mod report;
 mod spool;
@@ -28,7 +29,8 @@ use super::termination::CliError;
 use accounts::AccountsArgs;
 pub use accounts::genesis_accounts;
 
-pub use plan::Pattern;
+use parties::Parties;
+pub use parties::Pattern;
 use plan::{End, Plan, Scheduled, Section};
 use report::Report;
 pub use report::{Latency, Minute, Summary};
@@ -146,11 +148,20 @@ impl RunArgs {
 
     /// Runs the load and returns its results.
     pub async fn measure(&self) -> Result<Summary, CliError> {
-        self.measure_at(Arc::new(AtomicU32::new(self.rate.get()))).await
+        let mut parties = Parties::all(self.pattern, self.accounts.get());
+        // A sponsor funds, and an issuer supplies, every account.
+        if self.pattern == Pattern::Random && self.sponsor_key.is_none() && self.asset_payments.is_none() {
+            parties.limit_to(self.transactions());
+        }
+        self.measure_between(parties, Arc::new(AtomicU32::new(self.rate.get()))).await
     }
 
     /// Like [`Self::measure`], with a rate that may change during the run. A change takes effect within 30 seconds.
     pub async fn measure_at(&self, rate: Arc<AtomicU32>) -> Result<Summary, CliError> {
+        self.measure_between(Parties::all(self.pattern, self.accounts.get()), rate).await
+    }
+
+    async fn measure_between(&self, parties: Parties, rate: Arc<AtomicU32>) -> Result<Summary, CliError> {
         let tokens = self.tokens.as_deref().map(std::fs::read_to_string).transpose().map_err(CliError::failed)?;
         let mut tokens = tokens.iter().flat_map(|text| text.lines()).cycle();
         let mut clients = Vec::with_capacity(self.targets.len());
@@ -162,7 +173,7 @@ impl RunArgs {
             return Err(CliError::Failed("at least one --target is required".to_owned()));
         };
         let chain = first.chain().await?;
-        let keys = accounts::derive(&self.keys_seed, self.accounts.get());
+        let keys = accounts::derive(&self.keys_seed, &parties.numbers);
         let needed = self.pattern.balance_needed(self.transactions(), self.accounts.get().into());
         let mut nonces = funding::prepare(&first, &chain, &keys, needed, self.sponsor_key.as_deref()).await?;
         let mut asset = None;
@@ -176,7 +187,7 @@ impl RunArgs {
         let streams = NonZeroUsize::new(clients.len()).unwrap_or(NonZeroUsize::MIN);
         let end = self.count.map_or(End::Seconds(self.duration.get().into()), |count| End::Count(count.get().into()));
         let mut plan =
-            Plan::new((Client::chain_id(&chain)?, self.memo_bytes, self.pattern), keys, nonces, (end, rate), streams);
+            Plan::new((Client::chain_id(&chain)?, self.memo_bytes, parties), keys, nonces, (end, rate), streams);
         plan.asset = asset;
         let spool = self.sign_into.as_deref().map(|directory| {
             Spool::sign(&mut plan, chain.finalized_height, directory).map_err(|error| {
@@ -282,9 +293,8 @@ mod tests {
         assert_eq!(chain.transactions, 1_000);
         // Further runs continue at the accounts' nonces, whether they read them in groups or individually.
         for target in [&node.grpc, &node.ledger_only] {
-            let line =
-                format!("--target {target} --rate 2000 --count 200 --accounts 50 --pattern random --sign-into .");
-            assert_eq!(parse(&line).run.measure().await.unwrap().applied, 200);
+            let line = format!("--target {target} --rate 2000 --count 40 --accounts 50 --pattern random --sign-into .");
+            assert_eq!(parse(&line).run.measure().await.unwrap().applied, 40);
         }
     }
 

@@ -1,7 +1,6 @@
 //! The schedule of a run: which transaction is sent when, and on which stream. The first section is signed before the
 //! clock starts and each later one during the previous section, so a run can last for days.
 
-use std::hash::{BuildHasher as _, RandomState};
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -13,12 +12,13 @@ use ed25519_zebra::SigningKey;
 
 use super::asset::{self, AssetLoad};
 use super::parallel;
+use super::parties::Parties;
 use crate::owner_key;
 
 const AMOUNT: u64 = 1;
 pub(super) const FEE: u64 = 1;
 /// Cost of one transfer to its sender, in base units.
-const COST: u64 = AMOUNT + FEE;
+pub(super) const COST: u64 = AMOUNT + FEE;
 
 /// Size of a transfer without a memo.
 pub(super) const TRANSFER_BYTES: u32 = 196;
@@ -35,37 +35,6 @@ pub(super) const SECTION_SECONDS: u64 = 10;
 /// Maximum length of the first section, in seconds.
 pub(super) const FIRST_SECONDS_MAX: u64 = 600;
 
-/// Which accounts pay each other.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Pattern {
-    /// The accounts take turns, and each pays the next one.
-    Ring,
-    /// Each transfer has a random sender and a random recipient.
-    Random,
-}
-
-impl Pattern {
-    /// The balance that each account needs for a run.
-    pub(super) fn balance_needed(self, transfers: u64, accounts: u64) -> u64 {
-        let mean = transfers.div_ceil(accounts);
-        let most = match self {
-            Self::Ring => mean,
-            // By Chernoff's bound, an account exceeds this with a probability below 10^-27.
-            Self::Random => mean.saturating_mul(2).saturating_add(64),
-        };
-        most.saturating_mul(COST)
-    }
-
-    /// The account of a party in a transaction. Party 0 is the sender, and the others are recipients.
-    fn party(self, transfer: u64, party: u8, accounts: usize, random: &RandomState) -> usize {
-        let number = match self {
-            Self::Ring => transfer + u64::from(party),
-            Self::Random => random.hash_one((transfer, party)),
-        };
-        (number % accounts.max(1) as u64) as usize
-    }
-}
-
 /// A transaction and its due time, relative to the start of the run.
 #[derive(Clone, Debug)]
 pub(super) struct Scheduled {
@@ -79,7 +48,7 @@ pub(super) struct Plan {
     pub(super) asset: Option<AssetLoad>,
     chain: ChainId,
     memo: Vec<u8>,
-    pattern: Pattern,
+    parties: Parties,
     keys: Vec<SigningKey>,
     /// The next nonce of each account.
     nonces: Vec<u64>,
@@ -114,10 +83,10 @@ struct Slot {
 }
 
 impl Plan {
-    /// Creates a plan for accounts with these keys and nonces. `rate` is in transactions per second and may change
+    /// Creates a plan with the keys and nonces of the parties. `rate` is in transactions per second and may change
     /// between sections.
     pub(super) fn new(
-        (chain, memo_bytes, pattern): (ChainId, u16, Pattern),
+        (chain, memo_bytes, parties): (ChainId, u16, Parties),
         keys: Vec<SigningKey>,
         nonces: Vec<u64>,
         (end, rate): (End, Arc<AtomicU32>),
@@ -127,7 +96,7 @@ impl Plan {
             asset: None,
             chain,
             memo: vec![b'.'; memo_bytes.into()],
-            pattern,
+            parties,
             keys,
             nonces,
             streams,
@@ -172,9 +141,8 @@ impl Plan {
         self.signed += count;
         self.begun += Duration::from_secs(count.div_ceil(rate));
         let mut slots: Vec<Vec<Slot>> = (0..self.streams.get()).map(|_| Vec::new()).collect();
-        let (accounts, random) = (self.keys.len().min(self.nonces.len()), RandomState::new());
         for index in 0..count {
-            let account = self.pattern.party(first + index, 0, accounts, &random);
+            let account = self.parties.position(first + index, 0);
             let due = begun + Duration::from_secs_f64(index as f64 / rate as f64);
             if let (Some(nonce), Some(slots)) = (self.nonces.get_mut(account), slots.get_mut(account % self.streams)) {
                 slots.push(Slot { account, number: first + index, nonce: *nonce, due });
@@ -184,8 +152,7 @@ impl Plan {
         let (keys, expiry_height) = (&self.keys, height.saturating_add(EXPIRY_BLOCKS));
         let sign = |slot: &Slot| -> Option<Scheduled> {
             let key = keys.get(slot.account)?;
-            let recipient =
-                |party| owner_key::address(&keys[self.pattern.party(slot.number, party, accounts, &random)]);
+            let recipient = |party| owner_key::address(&keys[self.parties.position(slot.number, party)]);
             let (chain, nonce, fee, amount, memo) = (self.chain, slot.nonce, FEE, AMOUNT, &self.memo);
             let bytes = if let Some(AssetLoad { genesis_hash, asset, payments }) = self.asset {
                 let payments =
@@ -203,18 +170,18 @@ impl Plan {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::super::accounts;
+    use super::super::{Pattern, accounts};
     use bizra_transaction::Transaction;
 
     use super::*;
 
     #[test]
     fn transfers_have_256_bytes_and_each_account_keeps_its_stream_and_nonces() {
-        let (chain, keys) = (ChainId::new("demo-1").unwrap(), accounts::derive("test", 3));
+        let (chain, keys) = (ChainId::new("demo-1").unwrap(), accounts::derive("test", &[0, 1, 2]));
         let rate = Arc::new(AtomicU32::new(60));
         let plan = (End::Count(607), Arc::clone(&rate));
         let mut plan = Plan::new(
-            (chain, DEFAULT_MEMO_BYTES, Pattern::Ring),
+            (chain, DEFAULT_MEMO_BYTES, Parties::all(Pattern::Ring, 3)),
             keys,
             vec![5, 0, 7],
             plan,
@@ -237,25 +204,11 @@ mod tests {
     }
 
     #[test]
-    fn random_transfers_use_every_pair_of_accounts_within_the_required_balance() {
-        let (mut counts, random) = ([[0; 10]; 10], RandomState::new());
-        for transfer in 0..10_000 {
-            let [sender, recipient] = [0, 1].map(|party| Pattern::Random.party(transfer, party, 10, &random));
-            counts[sender][recipient] += 1;
-        }
-        let balance = Pattern::Random.balance_needed(10_000, 10);
-        assert!(
-            counts.iter().all(|sent| !sent.contains(&0) && sent.iter().sum::<u64>() * COST <= balance),
-            "{counts:?}"
-        );
-    }
-
-    #[test]
     fn a_timed_plan_ends_on_time_when_the_rate_changes() {
-        let (chain, keys) = (ChainId::new("demo-1").unwrap(), accounts::derive("test", 1));
+        let (chain, keys) = (ChainId::new("demo-1").unwrap(), accounts::derive("test", &[0]));
         let rate = Arc::new(AtomicU32::new(2));
         let mut plan = Plan::new(
-            (chain, DEFAULT_MEMO_BYTES, Pattern::Ring),
+            (chain, DEFAULT_MEMO_BYTES, Parties::all(Pattern::Ring, 1)),
             keys,
             vec![0],
             (End::Seconds(25), Arc::clone(&rate)),

@@ -69,7 +69,8 @@ mod tests {
     use bizra_transaction::ChainId;
 
     use super::super::accounts;
-    use super::super::plan::{End, Pattern};
+    use super::super::parties::{Parties, Pattern};
+    use super::super::plan::End;
     use super::*;
 
     #[test]
@@ -77,7 +78,13 @@ mod tests {
         let plan = || {
             let (chain, end) = (ChainId::new("demo-1").unwrap(), (End::Seconds(25), Arc::new(4.into())));
             let streams = NonZeroUsize::new(2).unwrap();
-            Plan::new((chain, 3, Pattern::Ring), accounts::derive("test", 3), vec![0; 3], end, streams)
+            Plan::new(
+                (chain, 3, Parties::all(Pattern::Ring, 3)),
+                accounts::derive("test", &[0, 1, 2]),
+                vec![0; 3],
+                end,
+                streams,
+            )
         };
         let (mut live, mut spool) = (plan(), Spool::sign(&mut plan(), 7, &std::env::temp_dir()).unwrap());
         let content = |section: Section| -> Vec<Vec<_>> {
