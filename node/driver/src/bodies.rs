@@ -265,6 +265,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let author = self.author(&batch);
         if self.data.hold(self.now, digest, batch.clone(), author) {
             self.availability.arrived(digest, &batch);
+            if let Some(author) = author {
+                self.alignment.note_batch(self.now, author, batch.payload.len());
+            }
             self.turn.push_change(Change::Batch(digest, batch));
             if let Some(block) = self.execution.block_ordering(digest) {
                 self.data.order(std::slice::from_ref(block));

@@ -217,6 +217,12 @@ impl BatchStore {
         self.queues.bytes_without(&ordered_by(best_chain))
     }
 
+    /// Returns true if [`Self::work`] includes a batch of this author.
+    pub(crate) fn has_work_of(&self, author: PublicKey, best_chain: &[Block]) -> bool {
+        let taken = ordered_by(best_chain);
+        self.queues.digests_of(author).any(|digest| !taken.contains(&digest))
+    }
+
     /// Marks the batches of finalized blocks as ordered. Their bodies are kept until execution.
     pub(crate) fn order(&mut self, blocks: &[Block]) {
         self.version += 1;

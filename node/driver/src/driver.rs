@@ -13,6 +13,7 @@ use bizra_simplex::{
 };
 use bytes::Bytes;
 
+use crate::alignment::Alignment;
 use crate::availability::Availability;
 use crate::block_time::LeaderClock;
 use crate::bodies::PendingBlock;
@@ -55,6 +56,8 @@ pub struct Settings {
     pub fence: Fence,
     /// When this node verifies the transactions in batches.
     pub verification: Verification,
+    /// The load from which batches and views follow one clock (T6), in payload bytes per second.
+    pub aligned_from_bytes: usize,
 }
 
 /// When a node verifies the transactions in other nodes' batches (D5).
@@ -211,6 +214,7 @@ pub struct Driver<D, K> {
     pub(crate) requests: Requests,
     pub(crate) execution: Execution,
     pub(crate) pacing: Pacing,
+    pub(crate) alignment: Alignment,
     pub(crate) data: BatchStore,
     pub(crate) availability: Availability,
     /// Messages and batches of the next epoch, by sender.
@@ -267,6 +271,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let signer = Signer::new(record, settings.fence, core.config(), recovered.highest_votes, wall_milliseconds);
         let execution = Execution::recover(&disk, recovered.executed, queue)?;
         let mut driver = Self {
+            alignment: Alignment::new(settings.aligned_from_bytes, now),
             core,
             disk,
             keys,
@@ -327,6 +332,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     ) -> Result<Output, Halt> {
         self.now = self.now.max(now);
         self.wall_milliseconds = wall_milliseconds;
+        self.alignment.advance(self.now);
         for input in inputs {
             match input {
                 Input::Tick => self.turn.push_event(Event::Tick),
@@ -355,6 +361,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.timers();
         let wake = [
             self.core_timer,
+            self.alignment.due(),
             self.forwarding.due(),
             self.request_range(),
             self.request_bodies(),
@@ -395,6 +402,12 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.pacing.request(pace);
     }
 
+    /// T6: returns the number of other validators that send a batch at each tick, or `None` if the load is low.
+    pub fn aligned_peers(&self) -> Option<usize> {
+        let own = self.keys.public_key();
+        Some(self.alignment.origins()?.filter(|origin| Some(**origin) != own).count())
+    }
+
     /// Notifies the core if the amount of work that waits to be ordered has changed.
     fn report_work(&mut self) -> Result<(), DiskError> {
         let inputs = (self.data.version(), self.core.best_tip());
@@ -405,7 +418,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let best_chain = if expedites || self.data.unordered_count() > 0 { self.core.best_chain() } else { Vec::new() };
         let waiting = self.data.work(&best_chain);
         let paused = (expedites || waiting.is_some()) && self.is_paused(&best_chain)?;
-        for event in self.pacing.update(inputs, waiting, paused) {
+        let is_first = waiting.is_some() && !paused && !self.pacing.has_work();
+        let waits = self.alignment.waits(self.now, is_first, |origin| self.data.has_work_of(*origin, &best_chain));
+        for event in self.pacing.update(inputs, waiting, paused || waits) {
             self.turn.push_event(event);
         }
         Ok(())
@@ -696,6 +711,7 @@ mod tests {
             restarts,
             fence: Fence::Open,
             verification: Verification::AsValidator,
+            aligned_from_bytes: crate::ALIGNED_FROM_BYTES,
         };
         for (epoch, domain) in [(2, genesis_hash), (4, genesis_hash), (5, Digest([7; 32])), (6, Digest([7; 32]))] {
             let vote = Vote { epoch: Epoch(epoch), view: View(1), kind: VoteKind::Nullify, digest: Digest::default() };

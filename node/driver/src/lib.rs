@@ -12,6 +12,7 @@
 //! | `requests`, [`scheduler`], `window`, `pushes` | The requests in flight for bodies and ranges |
 //! | `execution` | The queue of finalized blocks, and the progress of the executor and the sealer |
 //! | `pacing` | The load that was last reported to the core |
+//! | `alignment` | The recent load, and the wait for the batches of a tick (T6) |
 //! | `data` | The bodies of batches that are not executed yet |
 //!
 //! # Rules
@@ -91,6 +92,7 @@
 //! | `RANGE_BLOCKS_MAX`, `RANGE_INTERVAL` | Cheap requests with expensive responses |
 //! | One highest vote for each key, one equivocation for each key and epoch | Unbounded signing by a validator |
 
+mod alignment;
 mod availability;
 mod batch_rates;
 mod block_time;
@@ -123,6 +125,7 @@ mod versions;
 mod window;
 pub mod wire;
 
+pub use alignment::{ALIGNED_FROM_BYTES, TICK_MILLISECONDS};
 pub use batch_rates::BATCH_INTERVAL_MILLISECONDS;
 pub use data::BLOCK_BYTES_MAX;
 pub use driver::{

@@ -19,7 +19,7 @@ pub(crate) struct Pacing {
     pace: Pace,
     /// The last view whose leader was notified of the work.
     notified: Option<(Epoch, View)>,
-    /// Nothing may be ordered until a checkpoint is sealed or a snapshot is complete.
+    /// Nothing may be ordered until a checkpoint is sealed, or a snapshot or a tick is complete.
     paused: bool,
     /// The version of the batch store and the tip from which `work` was computed.
     computed_from: Option<(u64, BestTip)>,
@@ -36,6 +36,10 @@ impl Pacing {
         if std::mem::replace(&mut self.requested, pace) != pace {
             self.computed_from = None;
         }
+    }
+
+    pub(crate) fn has_work(&self) -> bool {
+        self.work
     }
 
     pub(crate) fn wants_to_expedite(&self) -> bool {

@@ -12,7 +12,8 @@ use crate::adversary::Adversary;
 use crate::disk::SimulatedDisk;
 use crate::keys::{KeyBook, NodeKeys};
 use crate::ledger::Ledger;
-use crate::schedule::{Schedule, key_of};
+use crate::scenario::Scenario;
+use crate::schedule::key_of;
 use crate::stages::Stages;
 use crate::store::Store;
 
@@ -67,13 +68,13 @@ pub(crate) struct Node {
 impl Node {
     pub(crate) fn new(
         index: usize,
-        nodes: usize,
-        schedule: &Schedule,
+        scenario: &Scenario,
         book: Arc<KeyBook>,
         genesis: &Block,
         genesis_hash: Digest,
-        clocks: Clocks,
     ) -> Self {
+        let (nodes, schedule) = (scenario.nodes(), &scenario.schedule);
+        let clocks = Clocks { skew: scenario.skews[index], drift: scenario.drifts[index] };
         let settings = Settings {
             genesis_hash,
             timing: Timing::default(),
@@ -83,6 +84,7 @@ impl Node {
             restarts: Restarts::default(),
             fence: Fence::Open,
             verification: if index % 3 == 2 { Verification::Always } else { Verification::AsValidator },
+            aligned_from_bytes: scenario.aligned_from_bytes(),
         };
         let votes = schedule.ever(index);
         let public_key = key_of(index).0;

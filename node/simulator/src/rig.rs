@@ -59,6 +59,7 @@ impl Rig {
             restarts: Restarts::default(),
             fence: Fence::Open,
             verification: Verification::AsValidator,
+            aligned_from_bytes: bizra_driver::ALIGNED_FROM_BYTES,
         };
         let volume = |node: usize| {
             let public_key = key_of(node).0;

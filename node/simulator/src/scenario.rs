@@ -114,6 +114,12 @@ impl Scenario {
         Self::draw(seed, 500)
     }
 
+    /// The load from which nodes wait for the batches of a tick (T6). Simulated payloads are tiny, so one scenario in
+    /// twelve counts any load as high.
+    pub(crate) fn aligned_from_bytes(&self) -> usize {
+        if self.seed % 12 == 9 { 1 } else { bizra_driver::ALIGNED_FROM_BYTES }
+    }
+
     /// Like [`Self::new`], but never a long run with few faults. Most bugs appear sooner when faults are frequent.
     pub fn with_frequent_faults(seed: u64) -> Self {
         Self::draw(seed, 0)

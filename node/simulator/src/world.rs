@@ -18,7 +18,7 @@ use crate::keys::KeyBook;
 use crate::leaders::Turns;
 use crate::links::{Link, Transit};
 use crate::network::{Network, Order};
-use crate::node::{Clocks, Node};
+use crate::node::Node;
 use crate::oracle::{Oracle, Violation};
 use crate::owners::Owners;
 use crate::payloads::accepts;
@@ -150,9 +150,8 @@ impl World {
         let count = scenario.nodes();
         let (mut nodes, mut upgrades) = (Vec::with_capacity(count), Vec::new());
         for index in 0..count {
-            let clocks = Clocks { skew: scenario.skews[index], drift: scenario.drifts[index] };
             let (book, schedule) = (Arc::clone(&book), &scenario.schedule);
-            let mut node = Node::new(index, count, schedule, Arc::clone(&book), &genesis, genesis_hash, clocks);
+            let mut node = Node::new(index, &scenario, Arc::clone(&book), &genesis, genesis_hash);
             if let Some(binary) = scenario.upgrades.get(index).copied().flatten() {
                 node.install(schedule.first());
                 upgrades.push((index, binary));

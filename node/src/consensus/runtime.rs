@@ -139,6 +139,8 @@ pub struct ConsensusSetup {
     pub payloads: mpsc::Receiver<PackedBatch>,
     /// Receives the payloads that this node may no longer submit to the chain.
     pub returned: ReturnedPayloads,
+    /// Learns after each turn whether batches should end at the ticks of the wall clock (T6).
+    pub aligned: Box<dyn Fn(bool) + Send>,
     /// Receives the node's status.
     pub status: StatusHandle,
     /// Metrics.
@@ -243,6 +245,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
         mut events,
         mut payloads,
         returned,
+        aligned,
         status,
         metrics,
     } = setup;
@@ -256,6 +259,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
         restarts,
         fence,
         verification,
+        aligned_from_bytes: bizra_driver::ALIGNED_FROM_BYTES,
     };
     // A node that is not a validator now may become one in a later epoch.
     let binding = binding(genesis.hash, &volume_id, key.public_key());
@@ -296,6 +300,9 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
         for payload in &output.returned {
             returned(payload);
         }
+        let peers = driver.aligned_peers();
+        aligned(peers.is_some());
+        verifier.expect(peers.unwrap_or(0));
         dispatch(output, driver, &network, &verifier, &metrics);
         Ok::<_, Halt>(())
     };

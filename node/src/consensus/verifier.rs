@@ -5,7 +5,8 @@
 //! batch by one round.
 
 use std::collections::VecDeque;
-use std::sync::mpsc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -18,20 +19,13 @@ use crate::supervision;
 /// Payload bytes verified per round. This fits the largest batches and keeps latency low.
 const BYTES_AT_ONCE: usize = 1 << 20;
 
-/// A batch of this size, about 16 transactions, indicates load. The thread then waits for more batches, because
-/// verifying them together is cheaper.
-const BUSY_BYTES: usize = 4 << 10;
-
-/// From this size on, about 48 transactions, verification starts without waiting. Such batches took long to collect, so
-/// they arrive too rarely to wait for.
-const ENOUGH_BYTES: usize = 12 << 10;
-
-/// How long the first batch waits for others.
-const GATHER_TIME: Duration = Duration::from_millis(5);
+/// How long the first batch of a tick waits for the others, because verifying them together is cheaper (T6).
+const GATHER_TIME: Duration = Duration::from_millis(10);
 
 /// Hands batches to the thread. The thread ends when this is dropped.
 pub(super) struct Verifier {
     sender: mpsc::Sender<Unverified>,
+    expected: Arc<AtomicUsize>,
 }
 
 impl Verifier {
@@ -42,9 +36,11 @@ impl Verifier {
     ) -> std::io::Result<(Self, JoinHandle<()>)> {
         // Unbounded, but only the driver sends, and it caps each origin's batches that are being verified or unordered.
         let (sender, receiver) = mpsc::channel::<Unverified>();
+        let expected = Arc::new(AtomicUsize::new(0));
+        let count = Arc::clone(&expected);
         let thread = supervision::permanent_thread("verifier", move || {
             let mut waiting = Waiting::default();
-            while let Some(batches) = gather(&mut waiting, &receiver) {
+            while let Some(batches) = gather(&mut waiting, &receiver, &count, GATHER_TIME) {
                 let payloads: Vec<_> = batches.iter().map(|it| (it.batch.payload.clone(), it.protocol)).collect();
                 let verdicts = verifier.verify(&payloads);
                 for (Unverified { digest, batch, .. }, verdict) in batches.into_iter().zip(verdicts) {
@@ -58,7 +54,12 @@ impl Verifier {
                 }
             }
         })?;
-        Ok((Self { sender }, thread))
+        Ok((Self { sender, expected }, thread))
+    }
+
+    /// Sets the number of batches that arrive at about the same time.
+    pub(super) fn expect(&self, batches: usize) {
+        self.expected.store(batches, Ordering::Relaxed);
     }
 
     /// Queues a batch. Returns false if the thread has exited.
@@ -67,8 +68,14 @@ impl Verifier {
     }
 }
 
-/// Waits for the next batches to verify. Returns `None` when the driver has exited.
-fn gather(waiting: &mut Waiting, receiver: &mpsc::Receiver<Unverified>) -> Option<Vec<Unverified>> {
+/// Waits for the next batch, and then for up to `time` until there are as many as expected. Returns `None` when the
+/// driver has exited.
+fn gather(
+    waiting: &mut Waiting,
+    receiver: &mpsc::Receiver<Unverified>,
+    expected: &AtomicUsize,
+    time: Duration,
+) -> Option<Vec<Unverified>> {
     if waiting.is_empty() {
         waiting.add(receiver.recv().ok()?);
     }
@@ -84,10 +91,10 @@ fn gather(waiting: &mut Waiting, receiver: &mpsc::Receiver<Unverified>) -> Optio
             bytes += batch.batch.payload.len();
             batches.push(batch);
         }
-        if !(BUSY_BYTES..ENOUGH_BYTES).contains(&bytes) {
+        if bytes >= BYTES_AT_ONCE || batches.len() >= expected.load(Ordering::Relaxed) {
             return Some(batches);
         }
-        match receiver.recv_timeout(GATHER_TIME.saturating_sub(started.elapsed())) {
+        match receiver.recv_timeout(time.saturating_sub(started.elapsed())) {
             Ok(batch) => waiting.add(batch),
             Err(_) => return Some(batches),
         }
@@ -152,7 +159,7 @@ mod tests {
         }
         let mut waiting = Waiting::default();
         let checked: Vec<Vec<(u16, u64)>> = (0..3)
-            .map(|_| gather(&mut waiting, &receiver).unwrap())
+            .map(|_| gather(&mut waiting, &receiver, &AtomicUsize::new(0), GATHER_TIME).unwrap())
             .map(|batches| batches.into_iter().map(|it| (it.batch.origin.0, it.batch.sequence)).collect())
             .collect();
         assert_eq!(checked[0], [(0, 0), (1, 0), (2, 0), (3, 0), (0, 1)]);
@@ -161,12 +168,26 @@ mod tests {
     }
 
     #[test]
+    fn the_batches_of_a_tick_are_verified_together_but_a_missing_one_is_not_awaited_forever() {
+        let (sender, receiver) = mpsc::sync_channel(0);
+        let (mut waiting, expected) = (Waiting::default(), AtomicUsize::new(3));
+        std::thread::scope(|scope| {
+            scope.spawn(|| (0..3).for_each(|origin| sender.send(batch(origin, 0, 100)).unwrap()));
+            assert_eq!(gather(&mut waiting, &receiver, &expected, Duration::from_mins(5)).unwrap().len(), 3);
+        });
+        waiting.add(batch(0, 1, 100));
+        assert_eq!(gather(&mut waiting, &receiver, &expected, GATHER_TIME).unwrap().len(), 1);
+    }
+
+    #[test]
     fn queued_batches_are_verified_before_the_thread_exits() {
         let (sender, receiver) = mpsc::channel();
         (0..3).for_each(|sequence| sender.send(batch(0, sequence, BYTES_AT_ONCE)).unwrap());
         drop(sender);
         let mut waiting = Waiting::default();
-        (0..3).for_each(|_| assert_eq!(gather(&mut waiting, &receiver).unwrap().len(), 1));
-        assert!(gather(&mut waiting, &receiver).is_none());
+        (0..3).for_each(|_| {
+            assert_eq!(gather(&mut waiting, &receiver, &AtomicUsize::new(0), GATHER_TIME).unwrap().len(), 1)
+        });
+        assert!(gather(&mut waiting, &receiver, &AtomicUsize::new(0), GATHER_TIME).is_none());
     }
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use bizra_driver::BATCH_INTERVAL_MILLISECONDS;
+use bizra_driver::{BATCH_INTERVAL_MILLISECONDS, TICK_MILLISECONDS};
 use bizra_ledger::PayloadBuilder;
 use bytes::Bytes;
 use tokio::sync::mpsc;
@@ -22,6 +22,7 @@ use super::relaying::{Answer, Outgoing, Relayed, Role};
 use super::sequencer::{Round, Sequencer, Submission};
 use super::settlement;
 use super::signatures::SignatureChecker;
+use crate::clock::now_milliseconds;
 
 /// Batching window, measured from the first submission. A batch is sent after this time plus the time of its checks.
 const COLLECT_TIME: Duration = Duration::from_millis(10);
@@ -34,19 +35,8 @@ const COLLECT_TIME_RELAYING: Duration = Duration::from_millis(4);
 /// batches are cheaper to verify per signature.
 const COLLECT_TIME_BUSY: Duration = Duration::from_millis(25);
 
-/// Batching window under heavy load.
-const COLLECT_TIME_FULL: Duration = Duration::from_millis(45);
-
 /// Number of transactions within [`COLLECT_TIME`] that indicates load.
 const BUSY_TRANSACTIONS: usize = 16;
-
-/// Number of transactions within [`COLLECT_TIME_BUSY`] that indicates heavy load: about 8,000 per second over four such
-/// nodes.
-const FULL_TRANSACTIONS: usize = 48;
-
-/// If checking the transactions of one [`COLLECT_TIME_BUSY`] window takes this long, the CPU is saturated. The longest
-/// window then applies at a lower transaction count.
-const CHECKS_TIME_SLOW: Duration = Duration::from_micros(600);
 
 /// Minimum average interval between batches, with a margin to the limit that peers enforce (D4). The batching window
 /// does not ensure it, because a client can fill rounds with invalid transactions.
@@ -86,8 +76,6 @@ pub(super) struct Batcher {
     batch_due: Instant,
     released_at: Instant,
     signatures: SignatureChecker,
-    /// How long the last checks took.
-    checks_time: Duration,
 }
 
 impl Batcher {
@@ -104,7 +92,6 @@ impl Batcher {
             batch_due: Instant::now(),
             released_at: Instant::now(),
             signatures: SignatureChecker { keys },
-            checks_time: Duration::ZERO,
         }
     }
 
@@ -136,13 +123,15 @@ impl Batcher {
     /// Collects requests until the batching window ends or there are enough transactions for a round.
     fn collect(&mut self, first: Input, inputs: &Receiver<Input>) {
         let start = Instant::now();
+        let until_tick = Duration::from_millis(TICK_MILLISECONDS - now_milliseconds() % TICK_MILLISECONDS);
+        let is_aligned = self.shared.is_aligned.load(Ordering::Relaxed);
         let (mut count, relays) = (self.receive(first), !self.orders());
         while (1..ROUND_MAX).contains(&count) {
             let time = match count {
                 _ if relays => COLLECT_TIME_RELAYING,
+                _ if is_aligned => until_tick,
                 ..BUSY_TRANSACTIONS => COLLECT_TIME,
-                BUSY_TRANSACTIONS..FULL_TRANSACTIONS if self.checks_time < CHECKS_TIME_SLOW => COLLECT_TIME_BUSY,
-                _ => COLLECT_TIME_FULL,
+                _ => COLLECT_TIME_BUSY,
             };
             let Ok(input) = inputs.recv_timeout(time.saturating_sub(start.elapsed())) else { break };
             count += self.receive(input);
@@ -246,9 +235,7 @@ impl Batcher {
             ledger: &shared.ledger,
             metrics: &shared.metrics,
         };
-        let start = Instant::now();
         let verdicts = checks.run(&transactions, &shared.pending, &self.signatures);
-        self.checks_time = start.elapsed();
         self.sequence(|sequencer, round| {
             for (Item { bytes, trace, answer, route, .. }, verdict) in items.into_iter().zip(verdicts) {
                 match verdict {

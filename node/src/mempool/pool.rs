@@ -68,6 +68,7 @@ pub(super) struct Shared {
     pub(super) role: watch::Receiver<Role>,
     pub(super) protocol: watch::Receiver<Protocol>,
     pub(super) is_volume_low: AtomicBool,
+    pub(super) is_aligned: AtomicBool,
     /// Channel to the relay, which forwards to validators.
     pub(super) relay: mpsc::UnboundedSender<Vec<Outgoing>>,
 }
@@ -115,7 +116,7 @@ impl AdmissionThread {
 
 impl Drop for AdmissionThread {
     fn drop(&mut self) {
-        // Without senders, the thread exits after its current round, within about 20 ms.
+        // Without senders, the thread exits after its current round.
         drop(self.inputs.take());
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
@@ -148,6 +149,7 @@ impl TransactionPool {
             role,
             protocol,
             is_volume_low: AtomicBool::new(false),
+            is_aligned: AtomicBool::new(false),
             relay,
         });
         let thread = AdmissionThread::start(Batcher::new(shared.clone(), consensus, keys))
@@ -162,6 +164,11 @@ impl TransactionPool {
     /// members' and approved owners.
     pub fn set_volume_low(&self, is_low: bool) {
         self.shared.is_volume_low.store(is_low, Ordering::Relaxed);
+    }
+
+    /// While set, batches end at the ticks of the wall clock (T6).
+    pub fn set_aligned(&self, is_aligned: bool) {
+        self.shared.is_aligned.store(is_aligned, Ordering::Relaxed);
     }
 
     /// Returns a handle whose submissions count against a client's shares.

@@ -114,7 +114,7 @@ impl Startup<'_> {
             metrics,
         } = parts;
         let Self { configuration, identity, telemetry, storage, .. } = self;
-        let (finality, origin, spans) = (pool.clone(), pool.clone(), telemetry.traces.clone());
+        let (finality, origin, batching, spans) = (pool.clone(), pool.clone(), pool.clone(), telemetry.traces.clone());
         let setup = ConsensusSetup {
             genesis: Arc::clone(&identity.genesis),
             restarts: identity.restarts.consensus(),
@@ -149,6 +149,7 @@ impl Startup<'_> {
             events,
             payloads,
             returned: Box::new(move |payload| origin.on_returned(payload)),
+            aligned: Box::new(move |is_aligned| batching.set_aligned(is_aligned)),
             status: telemetry.status.clone(),
             metrics,
         };

@@ -251,6 +251,7 @@ impl World {
                 restarts: restarts.clone(),
                 fence: Fence::Open,
                 verification: bizra_driver::Verification::AsValidator,
+                aligned_from_bytes: bizra_driver::ALIGNED_FROM_BYTES,
             };
             let started = Driver::start(settings, disk, OwnKey(index), Some(record), Millis(0), WALL);
             let (driver, output) = started.unwrap();

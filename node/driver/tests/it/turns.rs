@@ -7,8 +7,9 @@ use bizra_chain::{Batch, Member, PublicKey, Restarts};
 use bizra_driver::signing_record::{Binding, BlockWrite, SigningRecord, VOTES_PER_SLOT_MAX};
 use bizra_driver::wire::PeerMessage;
 use bizra_driver::{
-    BLOCK_BYTES_MAX, Change, Destination, Disk, DiskError, Driver, Fence, Halt, Input, Keys, NodeIndex, Recovered,
-    Settings, Signing, UNORDERED_BATCHES_PER_ORIGIN_MAX, UNORDERED_BYTES_PER_ORIGIN_MAX, Unverified, stamp,
+    ALIGNED_FROM_BYTES, BLOCK_BYTES_MAX, Change, Destination, Disk, DiskError, Driver, Fence, Halt, Input, Keys,
+    NodeIndex, Recovered, Settings, Signing, UNORDERED_BATCHES_PER_ORIGIN_MAX, UNORDERED_BYTES_PER_ORIGIN_MAX,
+    Unverified, stamp,
 };
 use bizra_simplex::types::{Digest, Epoch, Height, Millis, Power, Signature, ValidatorIndex, View};
 use bizra_simplex::{
@@ -156,6 +157,7 @@ fn start_with<K: Keys>(
         restarts: Restarts::default(),
         fence,
         verification: bizra_driver::Verification::AsValidator,
+        aligned_from_bytes: ALIGNED_FROM_BYTES,
     };
     let binding = Binding { genesis_hash: GENESIS, volume: Digest([1; 32]), public_key: [2; 32] };
     let file: Vec<_> = SigningRecord::create(&binding).into_iter().map(|(_, block)| block).collect();
@@ -565,6 +567,49 @@ fn a_leader_reports_the_equivocations_it_holds() {
     let block = &proposal.unwrap().block;
     assert_eq!(block.equivocations, [ConflictingVotes::new(one, other)]);
     assert_eq!((block.signals, block.proposer), (Protocol::LATEST.version(), ValidatorIndex(0)));
+}
+
+/// Returns this node as the leader of view 4 at 1,000 ms, after a second in which the others ordered `bytes` of validator 2.
+fn leader_after_load(bytes: usize) -> Driver<FixedDisk, IndexKeys> {
+    let mut driver = validator(Vec::new());
+    driver.turn(Millis(0), 0, answers()).unwrap();
+    let load = [batch(0, Bytes::from(vec![0; bytes / 2])), batch(1, Bytes::from(vec![1; bytes / 2]))];
+    let arrivals = load.iter().map(|batch| Input::Message(2, PeerMessage::Batch(batch.clone())));
+    let verify = driver.turn(Millis(950), 0, arrivals).unwrap().verify;
+    driver.turn(Millis(950), 0, verify.into_iter().map(|it| Input::BatchVerified(it.digest, it.batch, true))).unwrap();
+    let block = first_block(&driver, 3, &load);
+    let finalization = Input::Message(1, certificate_of(&block, VoteKind::Finalize, [1, 2, 3]));
+    driver.turn(Millis(960), 0, [proposal(&block), finalization]).unwrap();
+    driver.turn(Millis(1_000), 0, [Input::Tick]).unwrap();
+    assert_eq!((driver.core().view(), driver.core().anchor().height()), (View(4), Height(1)));
+    driver
+}
+
+/// T6
+#[test]
+fn under_load_a_leader_waits_briefly_for_the_batch_of_each_active_origin() {
+    let proposed = |driver: &mut Driver<FixedDisk, IndexKeys>, now, input| {
+        let output = driver.turn(Millis(now), 0, [input]).unwrap();
+        let listed = output.sends.iter().find_map(|(_, message)| match message {
+            PeerMessage::Consensus(Message::Proposal(proposal)) => Some(proposal.block.batches.len()),
+            _ => None,
+        });
+        listed.ok_or(output.wake)
+    };
+    let own = || Input::Payload(Bytes::from_static(b"own"));
+    let other = batch(2, Bytes::from_static(b"other"));
+
+    let mut driver = leader_after_load(ALIGNED_FROM_BYTES / 2);
+    assert_eq!((driver.aligned_peers(), proposed(&mut driver, 1_020, own())), (None, Ok(1)));
+
+    let mut driver = leader_after_load(ALIGNED_FROM_BYTES);
+    assert_eq!((driver.aligned_peers(), proposed(&mut driver, 1_020, own())), (Some(1), Err(Some(Millis(1_045)))));
+    assert_eq!(proposed(&mut driver, 1_045, Input::Tick), Ok(1));
+
+    let mut driver = leader_after_load(ALIGNED_FROM_BYTES);
+    proposed(&mut driver, 1_020, own()).unwrap_err();
+    proposed(&mut driver, 1_021, Input::Message(2, PeerMessage::Batch(other.clone()))).unwrap_err();
+    assert_eq!(proposed(&mut driver, 1_030, Input::BatchVerified(other.digest(GENESIS), other, true)), Ok(2));
 }
 
 /// It signs neither votes nor batches, whatever it receives, even long after its timers have expired.
