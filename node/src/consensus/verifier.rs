@@ -186,7 +186,7 @@ mod tests {
         drop(sender);
         let mut waiting = Waiting::default();
         (0..3).for_each(|_| {
-            assert_eq!(gather(&mut waiting, &receiver, &AtomicUsize::new(0), GATHER_TIME).unwrap().len(), 1)
+            assert_eq!(gather(&mut waiting, &receiver, &AtomicUsize::new(0), GATHER_TIME).unwrap().len(), 1);
         });
         assert!(gather(&mut waiting, &receiver, &AtomicUsize::new(0), GATHER_TIME).is_none());
     }

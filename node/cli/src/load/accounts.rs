@@ -48,7 +48,7 @@ pub fn genesis_accounts(seed: &str, count: u32, balance: u64) -> Vec<GenesisAcco
         address: owner_key::address(key).to_string(),
         balance: balance.to_string(),
     };
-    derive(seed, &Vec::from_iter(0..count)).iter().map(account).collect()
+    derive(seed, &(0..count).collect::<Vec<_>>()).iter().map(account).collect()
 }
 
 /// The keys of a seed that have these numbers.
