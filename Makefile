@@ -359,7 +359,7 @@ bench-against: build-dist ## Compare this node with the binary OTHER, side by si
 	@$(DIST)/bizra-bench --node $(DIST)/bizra-node --rate $(or $(RATE),5000) $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) --duration 10 --runs 6 against $(OTHER)
 
 .PHONY: bench-alternating
-bench-alternating: build-dist ## Compare this node with the binary OTHER in RUNS=6 alternating pairs, with ACCOUNTS=1000000 (LOADS=steady,light,peak,overload,follower; RATE=10000, PEAK=15000); JSON in target/bench/
+bench-alternating: build-dist ## Compare this node with the binary OTHER in RUNS=6 alternating pairs, with ACCOUNTS=1000000 (LOADS=steady,light,peak,overload,follower,delayed; RATE=10000, PEAK=15000); JSON in target/bench/
 	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
 	@$(DIST)/bizra-bench --node $(DIST)/bizra-node --accounts $(or $(ACCOUNTS),1000000) $(if $(RATE),--rate $(RATE)) --duration 20 \
 		--runs $(or $(RUNS),6) alternating $(OTHER) $(if $(LOADS),--loads $(LOADS)) $(if $(PEAK),--peak-rate $(PEAK))
@@ -418,7 +418,7 @@ bench-traces: build-dist ## Measure throughput with and without tracing to a rea
 	@BIZRA_JAEGER=$$(tests/monitoring/go.sh jaeger) BIZRA_NODE_BINARY=$(DIST)/bizra-node $(DIST)/bizra-bench-traces
 
 .PHONY: bench-peer
-bench-peer: build-dist ## Compare BIZRA with stock and tuned CometBFT (20 minutes; less with MODE=signed|opaque or QUICK=1); JSON in target/bench/peer.json
+bench-peer: build-dist ## Compare BIZRA with stock and tuned CometBFT (40 minutes; less with MODE=signed|opaque or QUICK=1); JSON in target/bench/peer.json
 	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
 	@scripts/step.sh build-peer bench/cometbft/build.sh
 	@scripts/step.sh cometbft-unit tests/go-unit.sh bench/cometbft ./internal/...

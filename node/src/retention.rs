@@ -22,7 +22,7 @@ use crate::volume::Usage;
 pub use policy::Retention;
 use policy::{INTERVAL, Pruning};
 
-/// Blocks removed in one write: about as much as consensus writes in a second.
+/// Blocks removed in one write: about as much as consensus writes in a few seconds.
 const BLOCKS_PER_STEP: u64 = 64;
 
 /// Minimum epochs kept, counted in cut-offs below the last one. A joining node uses a snapshot that is up to two

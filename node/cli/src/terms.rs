@@ -19,7 +19,7 @@ pub struct TermsArgs {
     /// Nonce of the sender. By default, it is read from the chain. Only one transaction can be executed for each nonce.
     #[arg(long)]
     pub nonce: Option<u64>,
-    /// Maximum number of blocks until the transaction expires. A busy chain produces 40 per second. The default is
+    /// Maximum number of blocks until the transaction expires. A fast chain produces 40 per second. The default is
     /// 10,000. For a prepared file, it is 5,000,000, or 100,000 if only the original key signs a coin payment, a
     /// validator operation or a vote.
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]

@@ -6,7 +6,7 @@
 //! per transaction. The correlation id is the trace id carried in the batch.
 //!
 //! This module owns the column family `Events`. Its inputs are the outcomes of executed blocks ([`append`], as part of
-//! the turn's atomic write) and notifications that they are applied ([`EventWriter::applied`]). Its output is
+//! the block's atomic write) and notifications that they are applied ([`EventWriter::applied`]). Its output is
 //! [`Subscription`]s from any position ([`EventLog`]). It reads blocks and bodies through the `BlockReader` of
 //! `block_store`.
 

@@ -173,7 +173,7 @@ impl Traces {
         }
     }
 
-    /// Records a block that was just executed. The consensus thread calls this, so it takes no lock and does not log.
+    /// Records a block that was just executed. The executor calls this, so it takes no lock and does not log.
     pub fn executed(&self, outcome: &Arc<BlockOutcome>) {
         let Some((tracer, blocks)) = &self.0 else { return };
         let [.., high, low] = outcome.hash.0;

@@ -20,7 +20,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// Limit on the pauses of one snapshot, which are enough for a million accounts.
 const PAUSES_MAX: u32 = 60;
 
-/// The thread pauses only while more blocks remain until the root is needed: three quarters of a default epoch.
+/// The thread pauses only while more blocks remain until the root is needed.
 const SPARE_BLOCKS_MIN: u64 = 3_072;
 
 /// Metrics of snapshot creation.

@@ -60,7 +60,7 @@ pub(super) fn count(unwritten: &Unwritten, database: &Database) -> Result<u64, S
     Ok(count)
 }
 
-/// Adds the changed accounts to the turn's writes, and to the block's changes, each with its new value.
+/// Adds the changed accounts to the block's writes and changes, each with its new value.
 pub(super) fn write(
     accounts: &BlockAccounts,
     writes: &mut Writes<'_>,

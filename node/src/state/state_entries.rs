@@ -25,7 +25,7 @@ impl StateEntries {
         self.block.iter().filter_map(|(key, (_, now))| Some((key, now.bytes()?)))
     }
 
-    /// Adds the block's changes to the turn's writes, and to `changes` in key order, each with its new value.
+    /// Adds the block's changes to its writes, and to `changes` in key order, each with its new value.
     pub(super) fn write(
         &mut self,
         writes: &mut Writes<'_>,

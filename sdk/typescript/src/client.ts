@@ -159,7 +159,7 @@ export class Client {
     return followEvents(this.#http, options);
   }
 
-  /** Returns the JSON text of an executed transaction's offline receipt. It waits up to 17 blocks for the proof. */
+  /** Returns the JSON text of an executed transaction's offline receipt. It waits up to about 17 s for the proof. */
   async exportReceipt(id: string, { signal }: RequestOptions = {}): Promise<string> {
     const receipt = await this.receipt(id, { waitMs: RECEIPT_WAIT_MS, signal });
     if (!receipt?.transaction) throw new ApiError(404, 'NotFound', `the node does not store transaction ${id}`);

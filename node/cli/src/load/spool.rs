@@ -9,8 +9,8 @@ use bytes::Bytes;
 
 use super::plan::{Plan, SECTION_SECONDS, Scheduled, Section};
 
-/// Expiry heights advance at this rate, which a chain under any load exceeds. A transfer is valid while the chain is
-/// between 10,000 blocks behind this estimate and 90,000 ahead of it.
+/// Expiry heights advance at this rate, slightly below that of a chain under heavy load. A transfer is valid while the
+/// chain is between 10,000 blocks behind this estimate and 90,000 ahead of it.
 const BLOCKS_PER_SECOND: u64 = 10;
 
 /// Signed sections. The file has no name, so it disappears with the process.

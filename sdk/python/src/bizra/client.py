@@ -210,8 +210,8 @@ class Client:
     def export_receipt(self, transaction_id: str, *, timeout: float = 120) -> str:
         """Returns the content of an offline receipt file for a finalized transaction.
 
-        This waits until the transaction is provable, which takes up to 17 blocks. After `timeout` seconds, it raises
-        the node's last error.
+        This waits until the transaction is provable, which takes up to about 17 seconds. After `timeout` seconds, it
+        raises the node's last error.
         """
         path, backoff = _transaction_path(transaction_id), Backoff(timeout)
 

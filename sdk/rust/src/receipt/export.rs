@@ -11,7 +11,7 @@ use super::{InclusionProof, OfflineReceipt, VERSION};
 use crate::client::{Client, RETRY_PAUSE, retry};
 use crate::error::ClientError;
 
-/// A proof needs up to 17 more blocks, and an idle chain produces one per second.
+/// On an idle chain, which produces one block per second, a proof needs up to 17 more blocks.
 const PROOF_TIMEOUT: Duration = Duration::from_mins(1);
 
 impl Client {
