@@ -63,7 +63,7 @@ impl Alignment {
     }
 
     /// Returns true if ordering should wait for further batches. `is_first` means that batches have begun to wait for
-    /// a block, and `has_batch` tells whether one of them is from an origin.
+    /// a block, and `has_batch` returns whether one of them is from an origin.
     pub(crate) fn waits(&mut self, now: Millis, is_first: bool, has_batch: impl Fn(&PublicKey) -> bool) -> bool {
         let is_incomplete = is_first && self.origins().is_some_and(|mut origins| !origins.all(has_batch));
         let until = self.waits_until.unwrap_or(now.plus(WAIT_MAX));

@@ -217,10 +217,10 @@ impl BatchStore {
         self.queues.bytes_without(&ordered_by(best_chain))
     }
 
-    /// Returns true if [`Self::work`] includes a batch of this author.
-    pub(crate) fn has_work_of(&self, author: PublicKey, best_chain: &[Block]) -> bool {
-        let taken = ordered_by(best_chain);
-        self.queues.digests_of(author).any(|digest| !taken.contains(&digest))
+    /// Returns a test for whether [`Self::work`] includes a batch of an author.
+    pub(crate) fn has_work_of(&self, best_chain: &[Block]) -> impl Fn(&PublicKey) -> bool {
+        let taken = std::cell::LazyCell::new(move || ordered_by(best_chain));
+        move |author| self.queues.digests_of(*author).any(|digest| !taken.contains(&digest))
     }
 
     /// Marks the batches of finalized blocks as ordered. Their bodies are kept until execution.

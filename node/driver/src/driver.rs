@@ -419,7 +419,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let waiting = self.data.work(&best_chain);
         let paused = (expedites || waiting.is_some()) && self.is_paused(&best_chain)?;
         let is_first = waiting.is_some() && !paused && !self.pacing.has_work();
-        let waits = self.alignment.waits(self.now, is_first, |origin| self.data.has_work_of(*origin, &best_chain));
+        let waits = self.alignment.waits(self.now, is_first, self.data.has_work_of(&best_chain));
         for event in self.pacing.update(inputs, waiting, paused || waits) {
             self.turn.push_event(event);
         }
