@@ -293,8 +293,11 @@ mod tests {
         assert_eq!(chain.transactions, 1_000);
         // Further runs continue at the accounts' nonces, whether they read them in groups or individually.
         for target in [&node.grpc, &node.ledger_only] {
-            let line = format!("--target {target} --rate 2000 --count 40 --accounts 50 --pattern random --sign-into .");
-            assert_eq!(parse(&line).run.measure().await.unwrap().applied, 40);
+            // With fewer transfers than accounts, only some accounts are read.
+            for count in [40, 200] {
+                let load = format!("--rate 2000 --count {count} --accounts 50 --pattern random --sign-into .");
+                assert_eq!(parse(&format!("--target {target} {load}")).run.measure().await.unwrap().applied, count);
+            }
         }
     }
 
