@@ -289,6 +289,18 @@ tests:
           - {labels: '{alertname="BizraProjectionBehind"}', value: 1}
           - {labels: '{alertname="BizraProjectionDiffers"}', value: 1}
 
+  - name: a voted account limit
+    interval: 30s
+    input_series:
+      - {series: 'bizra_ledger_accounts{namespace="a",network="small",pod="small-v0"}', values: 81x10}
+      - {series: 'bizra_ledger_accounts_max{namespace="a",network="small",pod="small-v0"}', values: 100x10}
+      - {series: 'bizra_ledger_accounts{namespace="a",network="large",pod="large-v0"}', values: 16000000x10}
+      - {series: 'bizra_ledger_accounts_max{namespace="a",network="large",pod="large-v0"}', values: 20000000x10}
+    promql_expr_test:
+      - expr: count by (network) (ALERTS{alertname="BizraAccountLimitNear"})
+        eval_time: 4m
+        exp_samples: [{labels: '{network="small"}', value: 1}]
+
   - name: backup
     interval: 30s
     input_series:

@@ -17,7 +17,7 @@ use super::output::{self, JsonArgs, OutputArgs};
 use super::submission::SubmissionArgs;
 use super::termination::CliError;
 use super::voting::{ApproveArgs, ParametersArgs, PolicyArgs};
-use bizra_node::api::{MemberBody, PolicyBody, PowerLimitBody};
+use bizra_node::api::{CapacityBody, MemberBody, PolicyBody, PowerLimitBody};
 use bizra_node::configuration::LoadedGenesis;
 use bizra_node::folder;
 use bizra_node::identity::SignerFolder;
@@ -62,8 +62,8 @@ pub enum ValidatorCommand {
     /// Vote for the most power that an owner's validator may have, on a chain that admits validators by approval. The
     /// limit takes effect at the next cut-off at which more than two thirds of the voting power has approved it.
     Approve(ApproveArgs),
-    /// Vote for an admission mode and a minimum fee. They take effect at the next cut-off at which more than two thirds
-    /// of the voting power has approved both.
+    /// Vote for a policy or a capacity. Omitted settings keep their current values. Each takes effect at the next
+    /// cut-off at which more than two thirds of the voting power has approved it.
     ApprovePolicy(PolicyArgs),
     /// Approve new ledger parameters. They take effect at the next cut-off at which more than two thirds of the voting
     /// power has approved them.
@@ -125,8 +125,8 @@ pub struct ShowArgs {
     /// Address of the owner.
     pub owner: String,
     /// Query the state at this height. Defaults to the last finalized height.
-    #[arg(long, default_value_t = 0, hide_default_value = true)]
-    pub height: u64,
+    #[arg(long)]
+    pub height: Option<u64>,
     /// The node to query.
     #[command(flatten)]
     pub node: NodeArgs,
@@ -179,6 +179,7 @@ struct ShownValidator {
     probation_failed: bool,
     approvals: Vec<PowerLimitBody>,
     policy_vote: Option<PolicyBody>,
+    capacity_vote: Option<CapacityBody>,
     height: u64,
 }
 
@@ -188,11 +189,15 @@ impl ShownValidator {
         let approval = |vote: &PowerLimitBody| format!("\nvotes for power limit {} of {}", vote.power_max, vote.owner);
         let policy =
             |vote: &PolicyBody| format!("\nvotes for admission {}, minimum fee {}", vote.admission, vote.minimum_fee);
+        let capacity = |CapacityBody { entry_price, entries_max, asset_creators }: &CapacityBody| {
+            format!("\nvotes for entry price {entry_price}, {entries_max} entries, asset creators {asset_creators}")
+        };
         let standing = [
             (self.power_limit != "0").then(|| format!("\napproved for power {}", self.power_limit)),
             self.on_probation.then(|| "\non probation until it leads a finalized block".to_owned()),
             self.probation_failed.then(|| "\nfailed its probation; start its node, then activate it again".to_owned()),
             self.policy_vote.as_ref().map(policy),
+            self.capacity_vote.as_ref().map(capacity),
         ];
         standing.into_iter().flatten().chain(self.approvals.iter().map(approval)).collect()
     }
@@ -290,9 +295,8 @@ impl ProveKeyArgs {
 
 impl ShowArgs {
     async fn run(self) -> Result<(), CliError> {
-        let owner = address::parse(&self.owner)?.0.to_vec();
-        let request = v1::GetValidatorRequest { owner, height: self.height };
-        let found = self.node.connect().await?.ledger().get_validator(request).await?.into_inner();
+        let owner = address::parse(&self.owner)?;
+        let found = self.node.connect().await?.validator(owner, self.height).await?;
         let shown = ShownValidator {
             registered: found.registered,
             node_name: found.node_name,
@@ -309,6 +313,7 @@ impl ShowArgs {
             probation_failed: found.probation_failed,
             approvals: found.approvals.into_iter().map(PowerLimitBody::from).collect(),
             policy_vote: found.policy_vote.map(PolicyBody::from),
+            capacity_vote: found.capacity_vote.map(CapacityBody::from),
             height: found.height,
         };
         self.output.print(&shown, |shown| {

@@ -1,7 +1,9 @@
 //! `validator approve`, `approve-policy` and `approve-parameters`: the votes of a member's owner.
 
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 
+use bizra_proto::capacity::{AssetCreators, CAPACITY_PROTOCOL_VERSION, Capacity};
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::{Admission, POLICY_PROTOCOL_VERSION, Policy};
 use bizra_proto::v1;
@@ -10,6 +12,7 @@ use clap::Args;
 
 use super::submission::SubmissionArgs;
 use super::termination::CliError;
+use super::transfer::Content;
 use super::{address, files};
 
 /// Arguments of `validator approve`.
@@ -28,15 +31,28 @@ pub struct ApproveArgs {
 /// Arguments of `validator approve-policy`.
 #[derive(Args, Clone, Debug)]
 pub struct PolicyArgs {
-    /// How validators get voting power: `approval` or `stake`. Defaults to the current mode.
-    #[arg(long, value_name = "MODE", required_unless_present = "minimum_fee")]
+    /// How validators get voting power: `approval` or `stake`.
+    #[arg(long, value_name = "MODE", required_unless_present_any = ["minimum_fee", "entry_price", "entries_max", "asset_creators"])]
     pub admission: Option<Admission>,
-    /// The lowest fee with which a transaction is included, in base units. Defaults to the current minimum.
+    /// The lowest fee with which a transaction is included, in base units.
     #[arg(long, value_name = "AMOUNT")]
     pub minimum_fee: Option<u64>,
+    /// The price of a new state entry, in base units.
+    #[arg(long, value_name = "AMOUNT", value_parser = positive)]
+    pub entry_price: Option<NonZeroU64>,
+    /// The number of entries at which the ledger is full.
+    #[arg(long, value_name = "COUNT", value_parser = positive)]
+    pub entries_max: Option<NonZeroU64>,
+    /// Who may create assets: `anyone` or `owners`.
+    #[arg(long, value_name = "WHO")]
+    pub asset_creators: Option<AssetCreators>,
     /// Submission options.
     #[command(flatten)]
     pub submission: SubmissionArgs,
+}
+
+fn positive(text: &str) -> Result<NonZeroU64, String> {
+    text.parse().map_err(|_| format!("it must be a whole number from 1 to {}", u64::MAX))
 }
 
 /// Arguments of `validator approve-parameters`.
@@ -53,25 +69,42 @@ pub struct ParametersArgs {
 impl ApproveArgs {
     pub(super) async fn run(self) -> Result<(), CliError> {
         let ballot = Ballot::ApproveValidator { owner: address::parse(&self.owner)?, power_max: self.power };
-        if current_policy(&self.submission).await?.admission == Admission::Stake {
+        if current_policy(&self.submission.node.connect().await?.chain().await?)?.admission == Admission::Stake {
             return Err(CliError::Failed(
                 "this chain admits validators by stake, so an approval has no effect; to require approval, vote with \
                  `validator approve-policy --admission approval`"
                     .to_owned(),
             ));
         }
-        self.submission.submit(&AnyAction::Ballot(ballot)).await
+        let content = |_| Content::new(AnyAction::Ballot(ballot), self.owner.parse().into_iter().collect());
+        self.submission.submit_with(&content).await
     }
 }
 
 impl PolicyArgs {
-    pub(super) async fn run(self) -> Result<(), CliError> {
-        let current = current_policy(&self.submission).await?;
+    pub(super) async fn run(mut self) -> Result<(), CliError> {
+        let chain = self.submission.node.connect().await?.chain().await?;
+        self.submission.capacity = self.wanted_capacity(&chain)?;
+        let current = current_policy(&chain)?;
         let ballot = Ballot::UpdatePolicy(Policy {
             admission: self.admission.unwrap_or(current.admission),
             minimum_fee: self.minimum_fee.unwrap_or(current.minimum_fee),
         });
         self.submission.submit(&AnyAction::Ballot(ballot)).await
+    }
+
+    /// Without any of its options, the vote has no capacity. It then leaves the owner's pending capacity vote alone.
+    fn wanted_capacity(&self, chain: &v1::GetChainResponse) -> Result<Option<Capacity>, CliError> {
+        if (self.entry_price, self.entries_max, self.asset_creators) == (None, None, None) {
+            return Ok(None);
+        }
+        let current = votable(chain.capacity.as_ref(), chain, CAPACITY_PROTOCOL_VERSION)?;
+        let current = Capacity::try_from(current).map_err(CliError::failed)?;
+        Ok(Some(Capacity {
+            entry_price: self.entry_price.unwrap_or(current.entry_price),
+            entries_max: self.entries_max.unwrap_or(current.entries_max),
+            asset_creators: self.asset_creators.unwrap_or(current.asset_creators),
+        }))
     }
 }
 
@@ -84,16 +117,19 @@ impl ParametersArgs {
 }
 
 /// Returns the policy in force, or an error if the chain cannot take ballots yet.
-async fn current_policy(submission: &SubmissionArgs) -> Result<Policy, CliError> {
-    let chain = submission.node.connect().await?.chain().await?;
+fn current_policy(chain: &v1::GetChainResponse) -> Result<Policy, CliError> {
+    Policy::try_from(votable(chain.policy.as_ref(), chain, POLICY_PROTOCOL_VERSION)?).map_err(CliError::failed)
+}
+
+/// Returns a reported setting if the chain has the protocol version that a vote on it needs.
+fn votable<T>(setting: Option<T>, chain: &v1::GetChainResponse, needed: u32) -> Result<T, CliError> {
     let version = chain.parameters.map_or(0, |parameters| parameters.protocol_version);
-    let policy = chain.policy.filter(|_| version >= POLICY_PROTOCOL_VERSION).ok_or_else(|| {
+    setting.filter(|_| version >= needed).ok_or_else(|| {
         CliError::Failed(format!(
-            "this vote needs protocol version {POLICY_PROTOCOL_VERSION}, which the chain has not activated; upgrade \
-             the validators and wait for the next epoch"
+            "this vote needs protocol version {needed}, which the chain has not activated; upgrade the validators and \
+             wait for the next epoch"
         ))
-    })?;
-    Policy::try_from(&policy).map_err(CliError::failed)
+    })
 }
 
 /// Reads parameters from a file and fills in omitted ones with the current values.

@@ -217,7 +217,7 @@ pub fn execute<S: State>(
         account_limit::write_count(state.entries(), count)?;
     }
     if height == sums.next_cutoff {
-        let before = (*registry.parameters(), registry.policy());
+        let before = (*registry.parameters(), registry.policy(), registry.capacity());
         let cutoff = registry.cut_off(height, (block.epoch, rules), state.entries())?;
         let cutoff = effect::of_cutoff(before, registry, height, cutoff);
         effects.extend(cutoff.map(|effect| (Moment::AfterTransactions, effect)));
@@ -236,7 +236,7 @@ fn plan(
     let mut mentions = atomic::Mentions::default();
     let mut steps = Vec::with_capacity(transactions.len());
     for ordered in transactions {
-        let Transaction { sender, terms, action, envelope, .. } =
+        let Transaction { sender, terms, action, capacity, envelope, .. } =
             AnyTransaction::decode_any(ordered.bytes).map_err(|error| invalid(&error))?;
         let slot = accounts.mention(sender);
         let action = match action {
@@ -244,7 +244,7 @@ fn plan(
                 StepAction::Transfer { recipient: accounts.mention(recipient), amount }
             }
             AnyAction::Operation(operation) => StepAction::Operation(sender, operation),
-            AnyAction::Ballot(ballot) => StepAction::Ballot(sender, Box::new(ballot)),
+            AnyAction::Ballot(ballot) => StepAction::Ballot(sender, Box::new((ballot, capacity))),
             AnyAction::Atomic { actions, .. } => {
                 atomic::mention(&actions, accounts, &mut mentions);
                 StepAction::Atomic(sender, actions)

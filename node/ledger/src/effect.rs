@@ -1,6 +1,7 @@
 //! Effects: changes made by a block that its transactions do not imply. The event log stores them, because they cannot
 //! be derived from the blocks afterwards.
 
+use bizra_proto::capacity::Capacity;
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
 use bizra_simplex::types::Digest;
@@ -28,7 +29,7 @@ pub enum Effect {
         /// Index of the action that failed.
         action: u8,
     },
-    /// The sender of an atomic transaction paid the fee pool for new state entries. It precedes the other effects.
+    /// The transaction's sender paid the fee pool for new state entries. It precedes the other effects.
     EntriesCharged {
         /// Base units, above 0.
         amount: u64,
@@ -77,6 +78,8 @@ pub enum Effect {
     ParametersUpdated(Parameters),
     /// A policy approved by more than two thirds of the power takes effect.
     PolicyUpdated(Policy),
+    /// A capacity approved by more than two thirds of the power takes effect.
+    CapacityUpdated(Capacity),
     /// A power limit approved by more than two thirds of the power takes effect.
     PowerLimitUpdated {
         /// The owner whose validator it limits.
@@ -148,16 +151,17 @@ pub(super) fn of_report(report: Report) -> Effect {
     }
 }
 
-/// Returns the effects of the cut-off at `height`. `before` holds the parameters and the policy before the cut-off.
+/// Returns the effects of the cut-off at `height`. `before` holds the values in force before the cut-off.
 pub(super) fn of_cutoff(
-    before: (Parameters, Policy),
+    before: (Parameters, Policy, Capacity),
     registry: &Registry,
     height: u64,
     CutOff { waiting, limits, failed_probation }: CutOff,
 ) -> impl Iterator<Item = Effect> {
-    let (parameters, policy) = (*registry.parameters(), registry.policy());
+    let (parameters, policy, capacity) = (*registry.parameters(), registry.policy(), registry.capacity());
     ((parameters != before.0).then_some(Effect::ParametersUpdated(parameters)).into_iter())
         .chain((policy != before.1).then_some(Effect::PolicyUpdated(policy)))
+        .chain((capacity != before.2).then_some(Effect::CapacityUpdated(capacity)))
         .chain(limits.into_iter().map(|(owner, power_max)| Effect::PowerLimitUpdated { owner, power_max }))
         .chain(failed_probation.into_iter().map(|owner| Effect::ProbationFailed { owner }))
         .chain(of_set(registry, height, waiting))

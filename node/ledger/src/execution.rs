@@ -17,8 +17,9 @@
 //! An included transaction fails if the sender cannot pay the amount, if it transfers the sender's last base unit to
 //! another account without a fee, or if it breaks a rule of its validator operation. Every account in the state has
 //! therefore cost one unit, held or paid, that cannot be reused to create another account. From version 4, a transfer
-//! also fails if it would create an account beyond the limit. A nonce is consumed once, so the same bytes execute once,
-//! without any lookup of old receipts. [`crate::atomic`] has the rules and charges of atomic transactions.
+//! also fails if it would create an account beyond the limit, and from version 6 if the sender cannot pay the charge
+//! for it. A nonce is consumed once, so the same bytes execute once, without any lookup of old receipts.
+//! [`crate::atomic`] has the rules and charges of atomic transactions.
 //!
 //! Under versions 1 and 2, every transaction gets a receipt, which the first broken rule determines:
 //! 1. A transaction with a receipt in the last [`RECEIPT_BLOCKS`] blocks is skipped, and that receipt remains valid.
@@ -32,12 +33,14 @@
 //! Under those versions, a failed transaction changes nothing, not even the nonce.
 
 use crate::account_keys::is_authorized;
+use crate::account_limit::{Growth, Purpose};
 use crate::accounts::{Account, BlockAccounts, Slot};
+use crate::atomic;
 use crate::effect::Effect;
 use crate::failure::Failure;
 use crate::stored::StorageError;
 use crate::validator::{Domain, Entries, EntryKey, OperationContext, OperationError, Registry, StakeTotals};
-use crate::{account_limit, atomic};
+use bizra_proto::capacity::Capacity;
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::Epoch;
 use bizra_transaction::{Address, Ballot, Envelope, Operation, PartyAction};
@@ -86,8 +89,8 @@ pub enum StepAction {
     },
     /// Changes the registry on behalf of an owner.
     Operation(Address, Box<Operation>),
-    /// Casts an owner's vote.
-    Ballot(Address, Box<Ballot>),
+    /// Casts an owner's vote, which may include a capacity.
+    Ballot(Address, Box<(Ballot, Option<Capacity>)>),
     /// Performs all actions of this sender's transaction, or none.
     Atomic(Address, Vec<PartyAction>),
 }
@@ -139,7 +142,7 @@ pub struct ExecutionContext<'a, E> {
     pub accounts_before: Option<u64>,
     /// The rest of the context of an operation.
     pub turn: OperationContext<'a, E>,
-    /// The effects of the last atomic transaction, which the caller takes.
+    /// The effects of the last transfer or atomic transaction, which the caller takes.
     pub effects: Vec<Effect>,
 }
 
@@ -147,6 +150,13 @@ impl<E> ExecutionContext<'_, E> {
     /// The current number of accounts, under rules that limit it.
     pub(crate) fn account_count(&self, accounts: &BlockAccounts) -> Option<u64> {
         self.accounts_before.map(|before| before.saturating_add_signed(accounts.growth()))
+    }
+
+    /// Adds what the sender has paid for new entries to the fee pool.
+    pub(crate) fn collect_charge(&mut self, amount: u64) -> Result<(), StorageError> {
+        *self.fees = self.fees.checked_add(amount).ok_or_else(supply_exceeded)?;
+        self.effects.extend((amount > 0).then_some(Effect::EntriesCharged { amount }));
+        Ok(())
     }
 }
 
@@ -268,7 +278,6 @@ fn perform_action<E: Entries>(
     accounts: &mut BlockAccounts,
     context: &mut ExecutionContext<'_, E>,
 ) -> Result<Option<Failure>, StorageError> {
-    let account_count = context.account_count(accounts);
     let ExecutionContext { money, registry, turn, .. } = context;
     let result = match &step.action {
         StepAction::Transfer { recipient, amount } => {
@@ -279,16 +288,13 @@ fn perform_action<E: Entries>(
             if empties && step.fee == 0 && turn.rules.charges_emptying {
                 return Ok(Some(Failure::FeeRequired));
             }
-            if let Some(count) = account_count
-                && *amount > 0
-                && accounts.get(*recipient) == Account::default()
-            {
-                let parties = [step.sender, *recipient].map(|slot| accounts.address(slot));
-                if !account_limit::has_room(count, parties, registry) {
-                    return Ok(Some(Failure::AccountLimitReached));
-                }
-            }
             sender.balance = remaining;
+            if *amount > 0
+                && accounts.get(*recipient) == Account::default()
+                && let Err(error) = open_account([step.sender, *recipient], &mut sender.balance, accounts, context)
+            {
+                return error.into_failure().map(Some);
+            }
             accounts.set(step.sender, sender);
             // Read after the sender was written: they may be the same account.
             let mut paid = accounts.get(*recipient);
@@ -299,17 +305,38 @@ fn perform_action<E: Entries>(
         StepAction::Operation(owner, operation) => {
             registry.execute(operation, *owner, &mut sender.balance, money, turn)
         }
-        StepAction::Ballot(owner, ballot) => registry.vote(**ballot, *owner, turn.entries),
+        StepAction::Ballot(owner, vote) => registry.vote(vote.0, vote.1, *owner, turn.entries),
         StepAction::Atomic(address, actions) => {
             return atomic::perform(step, actions, (*address, sender), accounts, context);
         }
     };
-    match result {
-        Ok(()) => accounts.set(step.sender, sender),
-        Err(OperationError::Failed(failure)) => return Ok(Some(failure)),
-        Err(OperationError::Storage(error)) => return Err(error),
+    if let Err(error) = result {
+        return error.into_failure().map(Some);
     }
+    accounts.set(step.sender, sender);
     Ok(None)
+}
+
+/// Finds room for the account of a transfer's recipient, and charges the sender's balance. A failure changes nothing.
+fn open_account<E: Entries>(
+    parties: [Slot; 2],
+    balance: &mut u64,
+    accounts: &BlockAccounts,
+    context: &mut ExecutionContext<'_, E>,
+) -> Result<(), OperationError> {
+    let parties = parties.map(|slot| accounts.address(slot));
+    let (Some(count), [Some(sender), Some(recipient)]) = (context.account_count(accounts), parties) else {
+        return Ok(());
+    };
+    let growth =
+        Growth { sender, purpose: Purpose::Account(recipient), units: 1, count_after: count.saturating_add(1) };
+    let reserve = growth.admit(context.registry, context.turn.rules, |key| context.turn.entries.get(key))?;
+    let charge = context.registry.capacity().account_charge();
+    *balance = balance.checked_sub(charge).ok_or(Failure::EntryChargeUnpaid)?;
+    if let Some((key, used)) = reserve {
+        context.turn.entries.set(key, Some(used))?;
+    }
+    Ok(context.collect_charge(charge)?)
 }
 
 #[cfg(test)]

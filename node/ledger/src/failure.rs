@@ -69,7 +69,7 @@ pub enum Failure {
     PartyUnauthorized = 31,
     /// No asset has this number.
     UnknownAsset = 32,
-    /// The party does not hold the role that the action needs.
+    /// The party does not hold the role that the action needs, or may not create assets.
     RoleRequired = 33,
     /// The asset was created without the power that the action needs.
     PowerDisabled = 34,
@@ -83,7 +83,7 @@ pub enum Failure {
     CapExceeded = 38,
     /// A key that the action adds to the account did not sign.
     NewKeyUnsigned = 39,
-    /// The sender cannot pay for a new holding, asset or key list.
+    /// The sender cannot pay for a new account, holding, asset or key list.
     EntryChargeUnpaid = 40,
 }
 

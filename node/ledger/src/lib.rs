@@ -26,7 +26,7 @@ mod validator;
 mod xof;
 
 pub use account_keys::{decode_keys, is_authorized};
-pub use account_limit::ACCOUNTS_MAX;
+pub use account_limit::{ACCOUNTS_MAX, decode_count};
 pub use accounts::{Account, BlockAccounts, Slot, Touched};
 pub use asset::{Asset, Holding};
 pub use block::{BlockEnvironment, BlockOutcome, Executed, Ordered, Skipped, State, Sums, execute};
@@ -42,5 +42,5 @@ pub use summary::{BlockSummary, checkpoint_of, covered, decode_checkpoint, encod
 pub use validator::{
     Ballots, CutOff, Domain, Entries, EntryKey, LeaderRecord, Member, OperationContext, OperationError, Probation,
     ProofChecks, RECENT_BLOCKS, Registry, Report, SideEffects, Stake, StakeTotals, Standing, Unbonding, Validator,
-    ValidatorSetRecord, ValidatorStatus, decode_policy, decode_turns, is_reported,
+    ValidatorSetRecord, ValidatorStatus, decode_capacity, decode_policy, decode_turns, is_reported,
 };

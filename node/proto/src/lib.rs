@@ -1,10 +1,12 @@
 //! Interfaces shared by nodes, the operator and clients: the gRPC services and the documents of the genesis ceremony.
 
+pub mod capacity;
 pub mod ceremony;
 #[cfg(test)]
 mod compatibility;
 pub mod configuration;
 pub mod exit;
+pub mod paging;
 pub mod parameters;
 pub mod peering_limits;
 pub mod policy;

@@ -24,6 +24,8 @@ pub enum Protocol {
     V4 = 4,
     /// Issued assets, atomic transactions and account keys (A1 to A5).
     V5 = 5,
+    /// Owners vote on the ledger's capacity (A6 to A8).
+    V6 = 6,
 }
 
 /// The rules that differ between versions.
@@ -71,14 +73,16 @@ pub struct Rules {
     pub limits_accounts: bool,
     /// Transactions may use format 2, and with it assets and account keys (A1).
     pub has_format_2: bool,
+    /// A policy vote may include a capacity, and a full ledger has room for key changes and freezes (A6 to A8).
+    pub has_capacity: bool,
 }
 
 impl Protocol {
     /// All versions, in ascending order.
-    pub const ALL: [Self; 5] = [Self::V1, Self::V2, Self::V3, Self::V4, Self::V5];
+    pub const ALL: [Self; 6] = [Self::V1, Self::V2, Self::V3, Self::V4, Self::V5, Self::V6];
 
     /// The highest version.
-    pub const LATEST: Self = Self::V5;
+    pub const LATEST: Self = Self::V6;
 
     /// Returns the protocol with this version number, if this build supports it.
     pub fn known(version: Version) -> Option<Self> {
@@ -112,6 +116,7 @@ impl Protocol {
                 has_restart_nonce: false,
                 limits_accounts: false,
                 has_format_2: false,
+                has_capacity: false,
             },
             Self::V2 => Rules { equivocations_max: EQUIVOCATIONS_MAX, ..Self::V1.rules() },
             Self::V3 => Rules {
@@ -137,6 +142,7 @@ impl Protocol {
                 ..Self::V3.rules()
             },
             Self::V5 => Rules { has_format_2: true, ..Self::V4.rules() },
+            Self::V6 => Rules { has_capacity: true, ..Self::V5.rules() },
         }
     }
 }

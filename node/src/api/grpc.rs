@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::time::Duration;
 
-use bizra_client::MIN_HEIGHT;
+use bizra_client::{EXACT_HEIGHT, MIN_HEIGHT};
 use bizra_ledger::Probation;
 use bizra_ledger::events::parameters_message;
 use bizra_proto::v1;
@@ -11,6 +11,7 @@ use bizra_proto::v1::accounts_server::AccountsServer;
 use bizra_proto::v1::assets_server::AssetsServer;
 use bizra_proto::v1::events_server::EventsServer;
 use bizra_proto::v1::ledger_server::{Ledger, LedgerServer};
+use bizra_proto::v1::statements_server::StatementsServer;
 use bizra_proto::v1::submissions_server::SubmissionsServer;
 use bizra_simplex::Checkpoint;
 use bizra_transaction::{Address, TraceId, TransactionId};
@@ -73,6 +74,7 @@ pub async fn serve_grpc(
             .with_service_name(AccountsServer::<LedgerService>::NAME)
             .with_service_name(AssetsServer::<LedgerService>::NAME)
             .with_service_name(EventsServer::<EventsService>::NAME)
+            .with_service_name(StatementsServer::<LedgerService>::NAME)
             .with_service_name(SubmissionsServer::<SubmissionsService>::NAME)
             .with_service_name(tonic_health::pb::health_server::SERVICE_NAME)
     };
@@ -84,6 +86,8 @@ pub async fn serve_grpc(
     let accounts = AccountsServer::new(LedgerService { gateway: gateway.clone() })
         .max_decoding_message_size(ACCOUNTS_REQUEST_MAX_BYTES);
     let assets = assets_endpoint(gateway.clone());
+    let statements = StatementsServer::new(LedgerService { gateway: gateway.clone() })
+        .max_decoding_message_size(ACCOUNTS_REQUEST_MAX_BYTES);
     let limits = axum::middleware::from_fn_with_state(gateway.limits.clone(), fairness::limit_grpc);
     let routes = Routes::new(health_service)
         .add_service(reflection)
@@ -91,6 +95,7 @@ pub async fn serve_grpc(
         .add_service(ledger_endpoint(gateway))
         .add_service(accounts)
         .add_service(assets)
+        .add_service(statements)
         .add_service(events)
         .add_service(submissions)
         .into_axum_router()
@@ -136,7 +141,7 @@ pub async fn serve_grpc(
     }
 }
 
-/// Implements the Ledger, Accounts and Assets services on top of a gateway.
+/// Implements the Ledger, Accounts, Assets and Statements services on top of a gateway.
 pub struct LedgerService {
     pub(super) gateway: Gateway,
 }
@@ -144,12 +149,16 @@ pub struct LedgerService {
 impl Gateway {
     /// Waits until the node has reached the minimum height in a request's metadata.
     pub(super) async fn reach_requested(&self, metadata: &MetadataMap) -> Result<(), Status> {
-        let Some(text) = metadata.get(MIN_HEIGHT) else { return Ok(()) };
-        let minimum = text.to_str().ok().and_then(|text| text.parse().ok());
-        let minimum =
-            minimum.ok_or_else(|| Status::invalid_argument(format!("{MIN_HEIGHT} must be a block height")))?;
-        Ok(self.reach(MinHeight::new(minimum)).await?)
+        let Some(minimum) = requested_minimum(metadata)? else { return Ok(()) };
+        Ok(self.reach(minimum).await?)
     }
+}
+
+/// Reads the minimum height in a request's metadata.
+pub(super) fn requested_minimum(metadata: &MetadataMap) -> Result<Option<MinHeight>, Status> {
+    let Some(text) = metadata.get(MIN_HEIGHT) else { return Ok(None) };
+    let minimum = text.to_str().ok().and_then(|text| text.parse().ok()).map(MinHeight::new);
+    minimum.map(Some).ok_or_else(|| Status::invalid_argument(format!("{MIN_HEIGHT} must be a block height")))
 }
 
 impl LedgerService {
@@ -223,9 +232,9 @@ impl Ledger for LedgerService {
         &self,
         request: Request<v1::GetAccountRequest>,
     ) -> Result<Response<v1::GetAccountResponse>, Status> {
+        let wanted = wanted(request.get_ref().height, request.metadata());
         self.query("GetAccount", request, async |request| {
             let address = Address(fixed(&request.address, "an address")?);
-            let wanted = wanted(request.height);
             let (account, height) = self.gateway.account(address, wanted).await?;
             let next_nonce = if wanted.is_none() { self.gateway.next_nonce(&address, &account) } else { 0 };
             Ok(v1::GetAccountResponse { balance: account.balance, nonce: account.nonce, height, next_nonce })
@@ -266,6 +275,8 @@ impl Ledger for LedgerService {
                 oldest_height: chain.oldest,
                 parameters: Some(parameters_message(chain.parameters)),
                 policy: Some(chain.policy.into()),
+                capacity: Some(chain.capacity.into()),
+                entries: chain.entries,
             })
         })
         .await
@@ -320,10 +331,11 @@ impl Ledger for LedgerService {
         &self,
         request: Request<v1::GetValidatorRequest>,
     ) -> Result<Response<v1::GetValidatorResponse>, Status> {
+        let wanted = wanted(request.get_ref().height, request.metadata());
         self.query("GetValidator", request, async |request| {
             let owner = Address(fixed(&request.owner, "an address")?);
             let (OwnerState { validator, stake, turns, standing, ballots }, height) =
-                self.gateway.validator(owner, wanted(request.height)).await?;
+                self.gateway.validator(owner, wanted).await?;
             let stake_per_power = self.gateway.stake_per_power().await?;
             let unbonding = stake.unbonding.iter();
             let unbonding = unbonding.map(|part| v1::Unbonding { epoch: part.epoch, amount: part.amount }).collect();
@@ -339,6 +351,7 @@ impl Ledger for LedgerService {
                 probation_failed: standing.probation == Probation::Failed,
                 approvals: ballots.approvals.into_iter().map(approval).collect(),
                 policy_vote: ballots.policy.map(v1::Policy::from),
+                capacity_vote: ballots.capacity.map(v1::Capacity::from),
                 ..Default::default()
             };
             Ok(match validator {
@@ -391,7 +404,10 @@ impl From<QueryError> for Status {
         let message = error.to_string();
         match error {
             QueryError::NotFound(_) | QueryError::NoReceiptSince { .. } => Self::not_found(message),
-            QueryError::Pruned { .. } | QueryError::Future { .. } => Self::out_of_range(message),
+            QueryError::Invalid(_) => Self::invalid_argument(message),
+            QueryError::Pruned { .. } | QueryError::HistoryPruned(_) | QueryError::Future { .. } => {
+                Self::out_of_range(message)
+            }
             QueryError::Busy => Self::resource_exhausted(message),
             QueryError::Storage(_) => Self::internal(message),
             // Not `Unavailable`: proxies would eject the node because of a client's request.
@@ -413,9 +429,9 @@ fn checkpoint_message(checkpoint: Checkpoint) -> v1::GetCheckpointResponse {
     }
 }
 
-/// Interprets a requested height, where 0 means the latest.
-pub(super) fn wanted(height: u64) -> Option<u64> {
-    (height > 0).then_some(height)
+/// Interprets a requested height, where 0 means the latest unless the metadata says otherwise.
+pub(super) fn wanted(height: u64, metadata: &MetadataMap) -> Option<u64> {
+    (height > 0 || metadata.get(EXACT_HEIGHT).is_some_and(|value| value == "true")).then_some(height)
 }
 
 /// The 32 bytes of an id or key in a request.

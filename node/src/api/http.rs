@@ -16,7 +16,7 @@ use utoipa::{IntoParams, ToSchema};
 use super::Gateway;
 use super::problem::Problem;
 use super::queries::{FinalizedBlock, QueryError, WAIT_MAX};
-use super::{PolicyBody, PowerLimitBody};
+use super::{CapacityBody, PolicyBody, PowerLimitBody};
 use crate::block_store::BlockView;
 use crate::hexadecimal;
 use crate::state::{InclusionProof, OwnerState};
@@ -189,6 +189,9 @@ pub(super) struct ValidatorBody {
     approvals: Vec<PowerLimitBody>,
     /// This owner's vote for a policy that has not taken effect yet.
     policy_vote: Option<PolicyBody>,
+    /// The same for a capacity.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    capacity_vote: Option<CapacityBody>,
     /// Height that the response refers to.
     height: u64,
 }
@@ -236,6 +239,7 @@ pub(super) async fn validator(
         probation_failed: standing.probation == Probation::Failed,
         approvals: ballots.approvals.into_iter().map(approval).collect(),
         policy_vote: ballots.policy.map(|policy| v1::Policy::from(policy).into()),
+        capacity_vote: ballots.capacity.map(|capacity| v1::Capacity::from(capacity).into()),
         height,
     }))
 }
@@ -485,6 +489,10 @@ pub(super) struct ChainBody {
     parameters: Parameters,
     /// The policy currently in effect.
     policy: PolicyBody,
+    /// The capacity currently in effect.
+    capacity: CapacityBody,
+    /// Entries in use, from protocol version 4.
+    entries: Option<String>,
 }
 
 /// Get the chain's identity and this node's finalized height.
@@ -500,6 +508,8 @@ pub(super) async fn chain(State(gateway): State<Gateway>) -> Result<Json<ChainBo
         oldest_height: chain.oldest,
         parameters: chain.parameters,
         policy: v1::Policy::from(chain.policy).into(),
+        capacity: v1::Capacity::from(chain.capacity).into(),
+        entries: chain.entries.map(|count| count.to_string()),
     }))
 }
 

@@ -22,6 +22,7 @@ mod http;
 mod http_events;
 #[allow(unused_qualifications, reason = "caused by utoipa's macros")]
 mod http_submissions;
+mod json;
 #[allow(unused_qualifications, reason = "caused by utoipa's macros")]
 mod light;
 mod link_changes;
@@ -30,7 +31,9 @@ mod parameters;
 mod policy;
 mod problem;
 mod queries;
+mod read_model;
 mod routes;
+mod statements;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
@@ -39,12 +42,11 @@ mod trace;
 mod turns;
 
 pub use http::MemberBody;
-pub use policy::{PolicyBody, PowerLimitBody};
+pub use policy::{CapacityBody, PolicyBody, PowerLimitBody};
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use bizra_proto::v1::history_client::HistoryClient;
 use bizra_simplex::types::Digest;
 use bizra_transaction::ChainId;
 use tokio::sync::Semaphore;
@@ -63,9 +65,9 @@ pub use events::event_json;
 pub(crate) use grpc::fixed;
 pub use grpc::{LedgerEndpoint, ledger_endpoint, serve_grpc};
 pub use grpc_accounts::ADDRESSES_MAX;
-pub use history::history_client;
 pub use http_submissions::read_transaction;
 pub use metrics::GatewayMetrics;
+pub use read_model::history_client;
 pub use routes::{router, serve_http};
 
 /// How long open requests may continue after shutdown begins.
@@ -104,7 +106,7 @@ pub struct Gateway {
     read_turns: ReadTurns,
     /// Separate from `read_turns`, so that a slow read model does not delay other queries.
     history_turns: ReadTurns,
-    history: Option<HistoryClient<Channel>>,
+    history: Option<Channel>,
     traces: Traces,
     status: Option<StatusHandle>,
 }
@@ -142,7 +144,7 @@ impl Gateway {
 
     /// Sets the read model that serves account history, if any.
     #[must_use]
-    pub fn with_history(self, history: Option<HistoryClient<Channel>>) -> Self {
+    pub fn with_history(self, history: Option<Channel>) -> Self {
         Self { history, ..self }
     }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bizra_ledger::{Payload, ValidatorSetRecord};
+use bizra_proto::capacity::Capacity;
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
 use bizra_proto::v1::Freshness;
@@ -72,6 +73,10 @@ pub(super) enum QueryError {
     NoHistory,
     #[error("the account history read model is not responding; retry shortly")]
     HistoryAway,
+    #[error("{0}")]
+    HistoryPruned(String),
+    #[error("{0}")]
+    Invalid(String),
 }
 
 /// A finalized transaction.
@@ -98,6 +103,16 @@ pub(super) struct Chain {
     /// The parameters currently in effect.
     pub(super) parameters: Parameters,
     pub(super) policy: Policy,
+    pub(super) capacity: Capacity,
+    /// Entries in use, from protocol version 4.
+    pub(super) entries: Option<u64>,
+}
+
+/// The batch of the previous lookup, which neighboring transactions share.
+#[derive(Default)]
+pub(super) struct LastBatch {
+    digest: Option<Digest>,
+    payload: Option<Bytes>,
 }
 
 impl Gateway {
@@ -197,15 +212,28 @@ impl Gateway {
     }
 
     fn find_transaction(&self, id: TransactionId) -> Result<Option<FinalizedTransaction>, StorageError> {
+        self.find_transaction_after(id, &mut LastBatch::default())
+    }
+
+    /// Finds a transaction, and reads its batch unless that is `last`.
+    pub(super) fn find_transaction_after(
+        &self,
+        id: TransactionId,
+        last: &mut LastBatch,
+    ) -> Result<Option<FinalizedTransaction>, StorageError> {
         let Some(record) = self.ledger.transaction(&id)? else {
             return Ok(None);
         };
         let block = self.blocks.block(Height(record.receipt.height))?;
         let batch = block.and_then(|block| block.header.batches.get(usize::from(record.batch)).copied());
-        let payload = batch.map_or(Ok(None), |batch| self.blocks.batch(&batch))?.map(|batch| batch.payload);
+        if last.digest != batch {
+            let payload = batch.map_or(Ok(None), |batch| self.blocks.batch(&batch))?.map(|batch| batch.payload);
+            *last = LastBatch { digest: batch, payload };
+        }
         let start = record.offset as usize;
         let range = start..start.saturating_add(usize::from(record.length));
-        let encoded = payload.filter(|payload| range.end <= payload.len()).map(|payload| payload.slice(range));
+        let encoded =
+            last.payload.as_ref().filter(|payload| range.end <= payload.len()).map(|payload| payload.slice(range));
         Ok(Some(FinalizedTransaction { receipt: record.receipt, encoded }))
     }
 
@@ -352,6 +380,8 @@ impl Gateway {
                 oldest: gateway.ledger.oldest()?,
                 parameters: gateway.ledger.parameters()?,
                 policy: gateway.ledger.policy()?,
+                capacity: gateway.ledger.capacity()?,
+                entries: gateway.ledger.entry_count()?,
             })
         })
         .await

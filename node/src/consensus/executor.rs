@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bizra_chain::Batch;
 use bizra_driver::{DiskError, Executable, Input};
 use bizra_ledger::ValidatorSetRecord;
+use bizra_proto::capacity::Capacity;
 use bizra_proto::policy::Policy;
 use bizra_simplex::types::Height;
 use bizra_simplex::{Pace, Version};
@@ -31,6 +32,7 @@ pub type ExecutedBlocks = Box<dyn FnMut(Arc<BlockOutcome>) + Send>;
 #[derive(Clone, Default)]
 pub(super) struct LedgerSummary {
     pub(super) policy: Policy,
+    pub(super) capacity: Capacity,
     /// Voting power in the latest computed set that signals a version that this node does not support (P1).
     pub(super) newer_power: u64,
     /// The pace of empty blocks (T5).
@@ -177,7 +179,7 @@ impl Worker {
         })?;
         let newer_power = ledger.power_signalling(self.setup.newer_version.0);
         let mut summary = self.summary.lock();
-        (summary.policy, summary.newer_power) = (ledger.policy(), newer_power);
+        (summary.policy, summary.capacity, summary.newer_power) = (ledger.policy(), ledger.capacity(), newer_power);
         summary.restarted = restarted.or(summary.restarted.take());
         Ok(())
     }

@@ -34,7 +34,7 @@ pub(super) fn observe(
 
 pub(super) fn publish(
     driver: &Driver<NodeDisk, NodeKeys>,
-    (supported, &LedgerSummary { policy, newer_power, .. }): (Protocol, &LedgerSummary),
+    (supported, &LedgerSummary { policy, capacity, newer_power, .. }): (Protocol, &LedgerSummary),
     network: &NetworkHandle,
     status: &StatusHandle,
     metrics: &ConsensusMetrics,
@@ -65,6 +65,7 @@ pub(super) fn publish(
         status.supported_protocol_version = supported.version().0;
         status.newer_protocol_power = newer_power;
         status.policy = Some(policy.into());
+        status.capacity = Some(capacity.into());
         status.total_power = core.config().validators.total().0;
         status.power = core.config().me.and_then(|me| core.config().validators.power(me)).map_or(0, |power| power.0);
         status.set_sync_state(assessment.sync_state);

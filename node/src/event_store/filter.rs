@@ -98,6 +98,7 @@ fn names_account(event: &EventData, wanted: impl Fn(&Address) -> bool) -> bool {
         | E::ConsensusReached { .. }
         | E::ParametersUpdated { .. }
         | E::PolicyUpdated { .. }
+        | E::CapacityUpdated { .. }
         | E::EpochEnded { .. }
         | E::BlockFinalized { .. } => false,
     }
@@ -136,6 +137,7 @@ fn asset_of(event: &EventData) -> Option<AssetId> {
         | E::ParametersUpdated { .. }
         | E::PolicyApproved { .. }
         | E::PolicyUpdated { .. }
+        | E::CapacityUpdated { .. }
         | E::PowerLimitApproved { .. }
         | E::PowerLimitUpdated { .. }
         | E::ProbationFailed { .. }

@@ -91,9 +91,11 @@ fn events_are_the_same_after_restarts_lost_turns_and_catching_up_in_other_steps(
     // The tests in `processes::admission` produce the kinds of protocol version 4.
     let of_version_4 =
         ["PolicyApproved", "PolicyUpdated", "PowerLimitApproved", "PowerLimitUpdated", "ProbationFailed"];
-    // Those in `processes::assets` produce the kinds of version 5.
+    // Those in `processes::assets` and `processes::capacity` produce the kinds of versions 5 and 6.
     let is_later = |name: &str| {
-        of_version_4.contains(&name) || name.starts_with("Asset") || ["HolderUpdated", "KeysUpdated"].contains(&name)
+        of_version_4.contains(&name)
+            || name.starts_with("Asset")
+            || ["HolderUpdated", "KeysUpdated", "CapacityUpdated"].contains(&name)
     };
     let every = EventKind::ALL.iter().map(|kind| kind.name()).filter(|name| !is_later(name)).collect();
     assert_eq!(seen, every, "the chain makes every other kind of event");

@@ -9,6 +9,7 @@ use bizra_ledger::{
     BlockAccounts, BlockEnvironment, BlockOutcome, Executed, Moment, Ordered, RECEIPT_BLOCKS, RECENT_BLOCKS, Receipt,
     Registry, Report, Skipped, Sums, ValidatorSetRecord,
 };
+use bizra_proto::capacity::Capacity;
 use bizra_proto::ceremony::Genesis;
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
@@ -199,6 +200,11 @@ impl Ledger {
         self.registry.policy()
     }
 
+    /// The capacity in force.
+    pub fn capacity(&self) -> Capacity {
+        self.registry.capacity()
+    }
+
     /// True if a block of this epoch must not report this consensus key any more (V7).
     pub fn is_reported(&self, key: [u8; 32], epoch: u64) -> Result<bool, StorageError> {
         bizra_ledger::is_reported(&self.entries, key, epoch)
@@ -355,6 +361,7 @@ impl Ledger {
         let skipped: Vec<Skipped> = skipped.collect();
         self.observe(&receipts, skipped.len());
         self.metrics.accounts.set(account_count.unwrap_or_default().cast_signed());
+        self.metrics.accounts_max.set(self.capacity().entries_max.get().try_into().unwrap_or(i64::MAX));
         let outcome = BlockOutcome {
             height: block.height,
             hash,

@@ -13,6 +13,7 @@ pub struct LedgerMetrics {
     pub(super) receipts: IntCounterVec,
     pub(super) skipped: prometheus::IntCounter,
     pub(super) accounts: IntGauge,
+    pub(super) accounts_max: IntGauge,
     pub(super) executed_height: IntGauge,
     pub(super) execution_seconds: Histogram,
 }
@@ -31,8 +32,9 @@ impl LedgerMetrics {
             )?,
             accounts: IntGauge::new(
                 "bizra_ledger_accounts",
-                "Accounts in the ledger, of at most 10 million. It is 0 before protocol version 4.",
+                "Accounts and other entries in the ledger. It is 0 before protocol version 4.",
             )?,
+            accounts_max: IntGauge::new("bizra_ledger_accounts_max", "Entries at which the ledger is full.")?,
             executed_height: IntGauge::new("bizra_ledger_executed_height", "Height of the last executed block.")?,
             execution_seconds: Histogram::with_opts(
                 HistogramOpts::new("bizra_ledger_execution_seconds", "Time to execute one block.")
@@ -42,6 +44,7 @@ impl LedgerMetrics {
         registry.register(Box::new(metrics.receipts.clone()))?;
         registry.register(Box::new(metrics.skipped.clone()))?;
         registry.register(Box::new(metrics.accounts.clone()))?;
+        registry.register(Box::new(metrics.accounts_max.clone()))?;
         registry.register(Box::new(metrics.executed_height.clone()))?;
         registry.register(Box::new(metrics.execution_seconds.clone()))?;
         // A series that exists from the start can be alerted on before its first event.

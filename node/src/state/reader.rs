@@ -4,6 +4,7 @@ use bizra_ledger::{
     Account, Asset, Ballots, Domain, EntryKey, Holding, Receipt, Stake, StakeTotals, Standing, Validator,
     ValidatorSetRecord,
 };
+use bizra_proto::capacity::Capacity;
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
 use bizra_simplex::{Checkpoint, Turns};
@@ -43,6 +44,9 @@ impl<T> AtHeight<T> {
         })
     }
 }
+
+/// An asset with its number, and one account's holding of it.
+type HeldAsset = (AssetId, Asset, Holding);
 
 /// Sums over the whole ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,6 +119,18 @@ impl LedgerReader {
         value.map_or(Ok(Policy::default()), |bytes| bizra_ledger::decode_policy(&bytes))
     }
 
+    /// The capacity in force.
+    pub fn capacity(&self) -> Result<Capacity, StorageError> {
+        let value = self.database.get(Family::State, &EntryKey::single(Domain::Capacity).0)?;
+        value.as_deref().map_or(Ok(Capacity::DEFAULT), bizra_ledger::decode_capacity)
+    }
+
+    /// The number of entries that count toward the limit, from protocol version 4.
+    pub fn entry_count(&self) -> Result<Option<u64>, StorageError> {
+        let value = self.database.get(Family::State, &EntryKey::single(Domain::AccountCount).0)?;
+        value.as_deref().map(bizra_ledger::decode_count).transpose()
+    }
+
     /// An account as of a height, by default the last executed one. An unknown address has an empty account.
     pub fn account(&self, address: &Address, height: Option<u64>) -> Result<AtHeight<Account>, StorageError> {
         let found = self.entry(&EntryKey::of(Domain::Account, *address), height)?;
@@ -158,6 +174,28 @@ impl LedgerReader {
     ) -> Result<AtHeight<Holding>, StorageError> {
         let found = self.entry(&Holding::key(id, holder), height)?;
         found.try_map(|value| value.map_or(Ok(Holding::empty(id)), |bytes| Holding::decode(&bytes)))
+    }
+
+    /// The holdings that an account has among these assets, up to the first asset that does not exist.
+    pub fn holdings(
+        &self,
+        holder: Address,
+        ids: impl Iterator<Item = AssetId>,
+        height: u64,
+    ) -> Result<AtHeight<Vec<HeldAsset>>, StorageError> {
+        let mut holdings = Vec::new();
+        for id in ids {
+            let asset = match self.asset(id, Some(height))? {
+                AtHeight::Found(Some(asset), _) => asset,
+                end => return end.try_map(|_| Ok(holdings)),
+            };
+            match self.entry(&Holding::key(id, holder), Some(height))? {
+                AtHeight::Found(Some(bytes), _) => holdings.push((id, asset, Holding::decode(&bytes)?)),
+                AtHeight::Found(None, _) => {}
+                unavailable => return unavailable.try_map(|_| Ok(holdings)),
+            }
+        }
+        Ok(AtHeight::Found(holdings, height))
     }
 
     /// The state of a validator's owner as of a height, by default the last executed one.

@@ -1,11 +1,13 @@
 //! What a decoded transaction does.
 
+use bizra_proto::capacity::Capacity;
 use bizra_simplex::Protocol;
 
-use super::ballot::Ballot;
+use super::ballot::{Ballot, read_with_capacity};
 use super::codec::{DecodeError, read_memo, take, write_memo};
 use super::identifier::Address;
 use super::instruction::PartyAction;
+use super::invalid::InvalidTransaction;
 use super::operation::Operation;
 
 /// The kind number of a transfer.
@@ -81,9 +83,16 @@ impl<'a> AnyAction<'a> {
         }
     }
 
-    /// Reads the body of a kind that format 1 has.
-    pub(crate) fn read(kind: u8, protocol: Protocol, rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
-        Ok(if kind == TRANSFER {
+    /// Reads the body of a kind that format 1 has, and the capacity that a policy vote may include.
+    pub(crate) fn read(
+        kind: u8,
+        protocol: Protocol,
+        rest: &mut &'a [u8],
+    ) -> Result<(Self, Option<Capacity>), InvalidTransaction> {
+        if let Some((ballot, capacity)) = read_with_capacity(kind, protocol, rest)? {
+            return Ok((Self::Ballot(ballot), Some(capacity)));
+        }
+        let action = if kind == TRANSFER {
             Self::Transfer {
                 recipient: Address(take(rest)?),
                 amount: u64::from_be_bytes(take(rest)?),
@@ -95,7 +104,8 @@ impl<'a> AnyAction<'a> {
             Self::Ballot(ballot)
         } else {
             Self::Operation(Box::new(Operation::read(kind, rest)?))
-        })
+        };
+        Ok((action, None))
     }
 
     /// The kind number in format 1, which cannot encode atomic actions.

@@ -1,6 +1,7 @@
 //! The encoding of a signed transaction, which `docs/wire-format.md` specifies. It is canonical: a decoded transaction
 //! encodes to the same bytes.
 
+use bizra_proto::capacity::Capacity;
 use bizra_simplex::Protocol;
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::Signature;
@@ -178,6 +179,8 @@ pub struct Transaction<'a, A = Action<'a>> {
     pub terms: Terms,
     /// What it does.
     pub action: A,
+    /// The capacity that a [`Ballot::UpdatePolicy`] also votes for, from protocol version 6. Show it with the action.
+    pub capacity: Option<Capacity>,
     /// The genesis hash and the signers, in format 2.
     pub envelope: Option<Envelope>,
     /// The first signature, unchecked. Format 1 has no other.
@@ -189,14 +192,14 @@ pub struct Transaction<'a, A = Action<'a>> {
 impl<'a> Transaction<'a> {
     /// Decodes one transaction of the kinds that [`Action`] has. Use [`AnyTransaction::decode_any`] for all kinds.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, DecodeError> {
-        let Transaction { sender, terms, action, envelope, signature, signed, signatures } =
+        let Transaction { sender, terms, action, capacity, envelope, signature, signed, signatures } =
             AnyTransaction::decode_for(bytes, Protocol::V3)?;
         let action = match action {
             AnyAction::Transfer { recipient, amount, memo } => Action::Transfer { recipient, amount, memo },
             AnyAction::Operation(operation) => Action::Operation(operation),
             later => return Err(DecodeError::UnknownKind(later.kind()?)),
         };
-        Ok(Self { sender, terms, action, envelope, signature, signed, signatures })
+        Ok(Self { sender, terms, action, capacity, envelope, signature, signed, signatures })
     }
 }
 
@@ -229,9 +232,9 @@ impl<'a> AnyTransaction<'a> {
         let nonce = u64::from_be_bytes(take(&mut rest)?);
         let fee = u64::from_be_bytes(take(&mut rest)?);
         let expiry_height = u64::from_be_bytes(take(&mut rest)?);
-        let (action, envelope, signers) = if is_format_2 {
-            let (action, envelope) = format2::read(sender, kind_or_signers, &mut rest)?;
-            (action, Some(envelope), kind_or_signers)
+        let ((action, capacity), envelope, signers) = if is_format_2 {
+            let (action, capacity, envelope) = format2::read(sender, kind_or_signers, protocol, &mut rest)?;
+            ((action, capacity), Some(envelope), kind_or_signers)
         } else {
             (AnyAction::read(kind_or_signers, protocol, &mut rest)?, None, 1)
         };
@@ -248,7 +251,7 @@ impl<'a> AnyTransaction<'a> {
             return Err(DecodeError::ZeroExpiryHeight.into());
         }
         let terms = Terms { chain, nonce, fee, expiry_height };
-        Ok(Self { sender, terms, action, envelope, signature, signed, signatures })
+        Ok(Self { sender, terms, action, capacity, envelope, signature, signed, signatures })
     }
 }
 

@@ -3,11 +3,13 @@
 //! It begins like format 1, with the number of signers in place of the kind. This module handles what follows the
 //! expiry height.
 
+use bizra_proto::capacity::Capacity;
 use bizra_simplex::Protocol;
 use bizra_simplex::types::Digest;
 
 use super::action::AnyAction;
 use super::asset::AssetId;
+use super::ballot::write_capacity;
 use super::codec::{SIGNATURE_BYTES, read_memo, take, write_memo};
 use super::identifier::Address;
 use super::instruction::{Instruction, PartyAction};
@@ -82,6 +84,7 @@ pub(crate) fn write(
     sender: Address,
     envelope: &Envelope,
     action: &AnyAction<'_>,
+    capacity: Option<Capacity>,
     buffer: &mut Vec<u8>,
 ) -> Result<(), InvalidTransaction> {
     buffer.extend_from_slice(&envelope.genesis_hash.0);
@@ -96,6 +99,7 @@ pub(crate) fn write(
             check_counts(signers, 1, 1)?;
             buffer.extend_from_slice(&[0, 1, action.kind()?, 0]);
             action.write(buffer)?;
+            write_capacity(capacity, buffer);
         }
     }
     write_memo(action.memo(), buffer)?;
@@ -126,8 +130,9 @@ fn write_actions(
 pub(crate) fn read<'a>(
     sender: Address,
     signers: u8,
+    protocol: Protocol,
     rest: &mut &'a [u8],
-) -> Result<(AnyAction<'a>, Envelope), InvalidTransaction> {
+) -> Result<(AnyAction<'a>, Option<Capacity>, Envelope), InvalidTransaction> {
     let genesis_hash = Digest(take(rest)?);
     let [others] = take(rest)?;
     let mut parties = vec![sender];
@@ -136,10 +141,10 @@ pub(crate) fn read<'a>(
     }
     let [count] = take(rest)?;
     check_counts(signers.into(), parties.len(), count.into())?;
-    let action = if let (0, 1, [kind @ 2..=12, 0, body @ ..]) = (others, count, *rest) {
+    let (action, capacity) = if let (0, 1, [kind @ 2..=12, 0, body @ ..]) = (others, count, *rest) {
         *rest = body;
-        let action = AnyAction::read(*kind, Protocol::V5, rest);
-        let action = action.map_err(|error| InvalidTransaction::from(error).in_action(0))?;
+        let action = AnyAction::read(*kind, protocol, rest);
+        let action = action.map_err(|error| error.in_action(0))?;
         require(read_memo(rest)?.is_empty(), "a validator owner's operation or vote cannot have a memo")?;
         action
     } else {
@@ -151,9 +156,9 @@ pub(crate) fn read<'a>(
             others == 0 || parties == parties_of(sender, &actions),
             "the other parties must be distinct, exclude the sender, and be listed in the order of their first action",
         )?;
-        AnyAction::Atomic { actions, memo: read_memo(rest)? }
+        (AnyAction::Atomic { actions, memo: read_memo(rest)? }, None)
     };
-    Ok((action, Envelope { genesis_hash, signers: read_keys(signers, rest)? }))
+    Ok((action, capacity, Envelope { genesis_hash, signers: read_keys(signers, rest)? }))
 }
 
 fn read_action(parties: &[Address], rest: &mut &[u8]) -> Result<PartyAction, InvalidTransaction> {

@@ -1,15 +1,17 @@
 //! A transaction before it is signed, for signers that keep their key elsewhere, such as an HSM.
 
+use bizra_proto::capacity::Capacity;
 use bizra_simplex::Protocol;
 use bizra_simplex::types::Signature;
 use bytes::Bytes;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 
 use super::action::AnyAction;
+use super::ballot::{Ballot, write_capacity};
 use super::codec::{AnyTransaction, DecodeError, SIGNATURE_BYTES, SIGNATURE_DOMAIN, Terms, VERSION, header};
 use super::format2::{self, Envelope};
 use super::identifier::Address;
-use super::invalid::InvalidTransaction;
+use super::invalid::{InvalidTransaction, require};
 use super::operation::verify;
 
 const _: () = assert!(SIGNATURE_DOMAIN.len() == format2::SIGNATURE_DOMAIN.len());
@@ -46,9 +48,36 @@ impl UnsignedTransaction {
         envelope: &Envelope,
         action: &AnyAction<'_>,
     ) -> Result<Self, InvalidTransaction> {
+        Self::encode_format_2(sender, terms, envelope, action, None)
+    }
+
+    /// Makes a [`Ballot::UpdatePolicy`] also vote for a capacity, which needs protocol version 6. Fails for any other
+    /// action. `None` leaves every transaction unchanged.
+    pub fn with_capacity(self, capacity: Option<Capacity>) -> Result<Self, InvalidTransaction> {
+        if capacity.is_none() {
+            return Ok(self);
+        }
+        let AnyTransaction { sender, terms, action, envelope, .. } = self.decode()?;
+        let is_policy_vote = matches!(action, AnyAction::Ballot(Ballot::UpdatePolicy(_)));
+        require(is_policy_vote, "only a policy vote can include a capacity")?;
+        if let Some(envelope) = envelope {
+            return Self::encode_format_2(sender, &terms, &envelope, &action, capacity);
+        }
+        let mut message = Self::new(sender, &terms, &action)?.message().to_vec();
+        write_capacity(capacity, &mut message);
+        Self::checked(message, 1)
+    }
+
+    fn encode_format_2(
+        sender: Address,
+        terms: &Terms,
+        envelope: &Envelope,
+        action: &AnyAction<'_>,
+        capacity: Option<Capacity>,
+    ) -> Result<Self, InvalidTransaction> {
         let signers = envelope.signers.len() as u8;
         let mut message = header(format2::SIGNATURE_DOMAIN, [format2::VERSION, signers], sender, terms)?;
-        format2::write(sender, envelope, action, &mut message)?;
+        format2::write(sender, envelope, action, capacity, &mut message)?;
         Self::checked(message, signers)
     }
 

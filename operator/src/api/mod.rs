@@ -3,6 +3,7 @@
 mod access;
 mod backup;
 mod bizra_node;
+mod capacity;
 mod certificates;
 mod gateway;
 mod genesis;
@@ -31,6 +32,7 @@ pub use bizra_node::{
     BizraNode, BizraNodeSpec, BizraNodeStatus, NetworkReference, Repair, RepairAction, RepairCause, USED_IMAGES_MAX,
     UsedImage, VolumeStatus,
 };
+pub use capacity::{AssetCreators, CapacitySpec, CapacityStatus};
 pub use certificates::CertificatesSpec;
 pub use gateway::{AuthenticationSpec, GatewaySpec, GatewayTlsSpec, RateLimitSpec, RedisTlsSpec};
 pub use genesis::{GenesisAccountSpec, GenesisSpec, LedgerParametersSpec};

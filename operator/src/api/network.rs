@@ -1,13 +1,16 @@
 //! `Network`: a validator network. It controls its genesis validators and holds the settings that all nodes share.
 
-use bizra_proto::policy::{self, Policy};
+use bizra_proto::{
+    capacity::Capacity,
+    policy::{self, Policy},
+};
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Activity, CertificatesSpec, GatewaySpec, GenesisSpec, MemberSpec, NetworkPolicySpec, NetworkStatus, NodeTemplate,
-    PeeringSpec, PodMetadataSpec, ProjectionSpec, Reconciliation, ServiceSpec,
+    Activity, CapacitySpec, CertificatesSpec, GatewaySpec, GenesisSpec, MemberSpec, NetworkPolicySpec, NetworkStatus,
+    NodeTemplate, PeeringSpec, PodMetadataSpec, ProjectionSpec, Reconciliation, ServiceSpec,
     schema::{ENDPOINT, OBJECT_NAME},
 };
 
@@ -127,6 +130,10 @@ pub struct NetworkSpec {
     #[serde(default = "default_minimum_fee")]
     #[schemars(length(min = 1, max = 18), regex(pattern = r"^(0|[1-9][0-9]*)$"))]
     pub minimum_fee: String,
+
+    /// The ledger's capacity, from protocol version 6. If unset, the operator does not vote on it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capacity: Option<CapacitySpec>,
 
     /// Settings of every validator's pod and volume.
     #[serde(flatten)]
@@ -248,6 +255,11 @@ impl NetworkSpec {
             Admission::Stake => policy::Admission::Stake,
         };
         Policy { admission, minimum_fee: self.minimum_fee.parse().unwrap_or(0) }
+    }
+
+    /// The capacity that the chain should have, if the spec states one.
+    pub fn capacity(&self) -> Option<Capacity> {
+        self.capacity.as_ref()?.parse()
     }
 }
 

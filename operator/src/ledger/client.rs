@@ -16,7 +16,7 @@ use bizra_transaction::{Address, KeyList, KeyProof, TransactionId};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use tonic::{Code, Status, transport::Channel};
 
-use super::{OwnerView, read_policy};
+use super::{OwnerView, read_capacity, read_policy};
 
 /// Timeout of a request to a node.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -199,6 +199,7 @@ async fn query_owner(channel: Channel, query: OwnerQuery<'_>, height: u64) -> Re
     }
     let chain = ledger.get_chain(GetChainRequest {}).await?.into_inner();
     let policy = read_policy(chain.policy.as_ref()).ok_or_else(|| Status::unimplemented("unknown admission mode"))?;
+    let capacity = read_capacity(chain.capacity.as_ref()).ok_or_else(|| Status::unimplemented("unknown capacity"))?;
     let genesis_hash = Digest(decode_hex(&chain.genesis_hash).ok_or_else(|| Status::internal("invalid genesis hash"))?);
     let set = ledger.get_validator_set(GetValidatorSetRequest { epoch: None }).await?.into_inner();
     let before = match set.epoch.checked_sub(1) {
@@ -222,7 +223,20 @@ async fn query_owner(channel: Channel, query: OwnerQuery<'_>, height: u64) -> Re
         }
     };
     let (balance, nonce) = (account.balance, account.nonce);
-    Ok(OwnerView { height, balance, nonce, keys, genesis_hash, validator, set, before, receipt, policy, candidates })
+    Ok(OwnerView {
+        height,
+        balance,
+        nonce,
+        keys,
+        genesis_hash,
+        validator,
+        set,
+        before,
+        receipt,
+        policy,
+        capacity,
+        candidates,
+    })
 }
 
 async fn query_keys(channel: Channel, owner: Address, height: u64) -> Result<Option<KeyList>, Status> {

@@ -12,7 +12,7 @@ pub use owner::{OwnerKey, OwnerKeyError, OwnerSeed, SEED};
 
 use std::collections::BTreeMap;
 
-use bizra_proto::{policy::Policy, v1};
+use bizra_proto::{capacity::Capacity, policy::Policy, v1};
 use bizra_simplex::types::Digest;
 use bizra_transaction::{Address, KeyList};
 
@@ -20,6 +20,11 @@ use bizra_transaction::{Address, KeyList};
 /// policy. They must agree with newer nodes, which report the default on such a chain.
 pub fn read_policy(reported: Option<&v1::Policy>) -> Option<Policy> {
     reported.map_or_else(|| Some(Policy::default()), |policy| policy.try_into().ok())
+}
+
+/// Like [`read_policy`], for the capacity.
+pub fn read_capacity(reported: Option<&v1::Capacity>) -> Option<Capacity> {
+    reported.map_or(Some(Capacity::DEFAULT), |capacity| capacity.try_into().ok())
 }
 
 /// The on-chain state of an owner at one finalized height.
@@ -45,6 +50,8 @@ pub struct OwnerView {
     pub receipt: Option<v1::Receipt>,
     /// The policy in force. Like the sets, it may be newer than the height.
     pub policy: Policy,
+    /// The capacity in force, as of the same moment.
+    pub capacity: Capacity,
     /// The validators of the other requested owners.
     pub candidates: BTreeMap<Address, v1::GetValidatorResponse>,
 }

@@ -18,6 +18,8 @@ const FORMAT_1_MAX_BYTES = 708;
 const FORMAT_2_MAX_BYTES = 2_000;
 const SIGNATURE_BYTES = 64;
 const MEMO_MAX_BYTES = 512;
+/** Set in the first byte of a policy vote that includes a capacity. */
+const HAS_CAPACITY = 0x80;
 
 /** The name and body size of each kind, from kind 2. The body of `RegisterValidator` starts with its length. */
 const OTHER_KINDS = [
@@ -272,7 +274,8 @@ function readBody(reader: Reader, kind: number): Body {
   const other = OTHER_KINDS[kind - 2];
   if (!other) throw new DecodeError('UnknownKind', `kind ${kind} is not supported`);
   const start = reader.offset;
-  reader.take(other[1] ?? reader.uint(1));
+  const [first = 0] = reader.take(other[1] ?? reader.uint(1));
+  if (other[0] === 'UpdatePolicy' && first & HAS_CAPACITY) reader.take(17);
   return { kind: other[0], body: reader.since(start) };
 }
 

@@ -5,18 +5,21 @@ use std::process::{Command, Stdio};
 
 use crate::FaultError;
 
+/// Runs a command in the devnet's directory, and returns its output.
+pub(crate) fn run(binary: &Path, devnet: &Path, arguments: &str) -> Result<String, FaultError> {
+    let output = Command::new(binary).args(arguments.split(' ')).current_dir(devnet).stdin(Stdio::null()).output();
+    let output = output.map_err(|error| FaultError::Io(binary.display().to_string(), error))?;
+    if !output.status.success() {
+        let cause = String::from_utf8_lossy(&output.stderr);
+        return Err(FaultError::Setup(format!("{} {arguments} failed: {cause}", binary.display())));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
 /// Pays in an asset with the `new` binary, and then pays and reads with the `old` one.
 pub(crate) fn check(old: &Path, new: &Path, devnet: &Path, grpc_port: u16) -> Result<(), FaultError> {
     let url = format!("http://127.0.0.1:{grpc_port}");
-    let run = |binary: &Path, arguments: String| {
-        let output = Command::new(binary).args(arguments.split(' ')).current_dir(devnet).stdin(Stdio::null()).output();
-        let output = output.map_err(|error| FaultError::Io(binary.display().to_string(), error))?;
-        if !output.status.success() {
-            let cause = String::from_utf8_lossy(&output.stderr);
-            return Err(FaultError::Setup(format!("{} {arguments} failed: {cause}", binary.display())));
-        }
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-    };
+    let run = |binary: &Path, arguments: String| run(binary, devnet, &arguments);
     let load = format!("load --target {url} --accounts 20 --count 100 --require-all");
     run(new, format!("{load} --asset-payments 3"))?;
     run(old, load)?;

@@ -4,8 +4,9 @@
 //! If both binaries have the same database format, all validators are first upgraded with a protocol version limit and
 //! rolled back. If the new binary supports a later protocol version, the last validator then keeps the old binary until
 //! the others have activated that version. It must exit with `UpgradeRequired`, and resume once it is upgraded. A
-//! rollback must now be refused without harm to the database. At the end, every transfer must be applied, all
-//! validators must report the same blocks and receipts, and their databases must verify.
+//! rollback must now be refused without harm to the database. The owners then vote for another capacity. At the end,
+//! every transfer must be applied, all validators must report the same blocks and receipts, and their databases
+//! must verify.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -172,6 +173,7 @@ impl Upgrade {
             self.refuse_rollback(0)?;
             self.replace(0, &new, None)?;
         }
+        self.raise_entry_limit(ports[0])?;
 
         if !traffic.finish(WAIT_TIMEOUT) {
             self.campaign.found(format!("accounts still wait for a receipt after {} s", WAIT_TIMEOUT.as_secs()));
@@ -243,6 +245,27 @@ impl Upgrade {
             self.wait_epochs(2)?;
         }
         println!("all validators were upgraded and rolled back at protocol version {limit}");
+        Ok(())
+    }
+
+    /// Checks that protocol version 6 has kept the capacity, and that the owners can now change it.
+    fn raise_entry_limit(&mut self, grpc_port: u16) -> Result<(), FaultError> {
+        let all_have = |nodes: &[Node], limit: &str| {
+            let capacity = json!({"entryPrice": "1", "entriesMax": limit, "assetCreators": "Anyone"});
+            nodes.iter().all(|node| node.get("/v1/chain").is_some_and(|chain| chain["capacity"] == capacity))
+        };
+        self.wait("all validators report the earlier capacity", |nodes| all_have(nodes, "10000000"))?;
+        let Options { node: new, work, .. } = &self.campaign.options;
+        if !work.join("v0/owner.key").exists() {
+            println!("the old devnet has no owner keys, so there is no vote on the capacity");
+            return Ok(());
+        }
+        let vote = format!("validator approve-policy --entries-max 20000000 --node http://127.0.0.1:{grpc_port}");
+        for voter in 1..VALIDATORS {
+            crate::old_client::run(new, work, &format!("{vote} --key v{voter}/owner.key --wait"))?;
+        }
+        self.wait("the vote has raised the entry limit", |nodes| all_have(nodes, "20000000"))?;
+        println!("the capacity was unchanged until a vote raised the entry limit");
         Ok(())
     }
 

@@ -6,12 +6,12 @@ use bizra_transaction::{AnyTransaction, KeyList, TransactionId, UnsignedTransact
 
 /// Encodes a decoded transaction again from its fields.
 fn encode(transaction: &AnyTransaction<'_>) -> UnsignedTransaction {
-    let AnyTransaction { sender, terms, action, envelope, .. } = transaction;
+    let AnyTransaction { sender, terms, action, capacity, envelope, .. } = transaction;
     let unsigned = match envelope {
         Some(envelope) => UnsignedTransaction::format_2(*sender, terms, envelope, action),
         None => UnsignedTransaction::new(*sender, terms, action).map_err(Into::into),
     };
-    unsigned.expect("a decoded transaction can be encoded")
+    unsigned.and_then(|unsigned| unsigned.with_capacity(*capacity)).expect("a decoded transaction can be encoded")
 }
 
 /// Signed transactions. Format 2 is invalid before version 5, and its ID does not depend on the signatures.

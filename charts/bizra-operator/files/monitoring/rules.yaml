@@ -197,12 +197,13 @@ groups:
           description: "A validator without a snapshot does not vote for the end of the epoch. If a third of the voting power is affected, the chain halts at the epoch boundary."
           runbook_url: docs/runbooks/snapshot-failing.md
       - alert: BizraAccountLimitNear
-        expr: quantile by (namespace, network) (0.5, bizra_ledger_accounts) > 8e6
+        # Nodes without protocol version 6 report no limit.
+        expr: quantile by (namespace, network) (0.5, bizra_ledger_accounts / (bizra_ledger_accounts_max > 0) or bizra_ledger_accounts / 1e7) > 0.8
         labels:
           severity: warning
         annotations:
           summary: "Network {{ $labels.network }} is running out of accounts"
-          description: "The ledger has {{ $value | humanize }} accounts. From 10 million on, transfers to new addresses fail."
+          description: "The ledger is {{ $value | humanizePercentage }} full. At its limit, transfers to new addresses fail."
           runbook_url: docs/runbooks/account-limit.md
       - alert: BizraPeersLost
         expr: bizra_network_connected_peers < 2 / 3 * bizra_network_peers

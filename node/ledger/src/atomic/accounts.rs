@@ -5,6 +5,7 @@ use bizra_transaction::{Address, KeyList};
 use super::require;
 use super::stage::{RECORD_UNITS, Stage};
 use crate::account_keys::decode_keys;
+use crate::account_limit::Purpose;
 use crate::accounts::Account;
 use crate::execution::supply_exceeded;
 use crate::failure::Failure;
@@ -21,10 +22,11 @@ impl<E: Entries> Stage<'_, '_, E> {
         if payer.balance == 0 && payer != Account::default() {
             self.spare_fee = self.spare_fee.checked_sub(1).ok_or(Failure::FeeRequired)?;
         }
-        self.set_account(party, payer)?;
-        let mut paid = self.account(recipient);
+        self.set_account(party, payer);
+        let mut paid = self.open_account(recipient, Purpose::Account(recipient))?;
         paid.balance = paid.balance.checked_add(amount).ok_or_else(supply_exceeded)?;
-        self.set_account(recipient, paid)
+        self.set_account(recipient, paid);
+        Ok(())
     }
 
     pub(super) fn set_keys(
@@ -38,9 +40,15 @@ impl<E: Entries> Stage<'_, '_, E> {
         // A mistyped key could otherwise lock the account permanently.
         let is_proven = |key: &Address| current.keys().contains(key) || signers.contains(key);
         require(keys.keys().iter().all(is_proven), Failure::NewKeyUnsigned)?;
-        if !self.account(party).has_keys {
-            self.charge(RECORD_UNITS, Some(party))?;
-            self.set_account(party, Account { has_keys: true, ..self.account(party) })?;
+        let (account, added) = (self.account(party), keys.keys().len().saturating_sub(current.keys().len()));
+        if account.has_keys {
+            self.lengthen_keys(party, added)?;
+        } else {
+            let is_rotation = added == 0 && account != Account::default();
+            let purpose = if is_rotation { Purpose::Rotation(party) } else { Purpose::Keys(party) };
+            self.charge(RECORD_UNITS, purpose)?;
+            let account = self.open_account(party, purpose)?;
+            self.set_account(party, Account { has_keys: true, ..account });
         }
         self.set_record(entry, keys.encode());
         Ok(())

@@ -5,6 +5,7 @@ use bizra_transaction::{Address, AssetDefinition, AssetId, Powers, Roles};
 
 use super::require;
 use super::stage::{RECORD_UNITS, Stage};
+use crate::account_limit::Purpose;
 use crate::asset::{Asset, Holding};
 use crate::effect::Effect;
 use crate::execution::supply_exceeded;
@@ -15,7 +16,8 @@ type Outcome = Result<(), OperationError>;
 
 impl<E: Entries> Stage<'_, '_, E> {
     pub(super) fn create_asset(&mut self, issuer: Address, definition: &AssetDefinition) -> Outcome {
-        self.charge(RECORD_UNITS, None)?;
+        require(self.may_issue(issuer), Failure::RoleRequired)?;
+        self.charge(RECORD_UNITS, Purpose::Ordinary)?;
         let counter = EntryKey::single(Domain::AssetCount);
         let number = Asset::decode_count(self.record(&counter)?)?.checked_add(1).ok_or(Failure::AccountLimitReached)?;
         self.set_record(counter, number.to_be_bytes().to_vec());

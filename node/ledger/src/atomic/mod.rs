@@ -3,6 +3,8 @@
 
 mod accounts;
 mod assets;
+#[cfg(test)]
+mod capacity_tests;
 mod stage;
 #[cfg(test)]
 mod tests;

@@ -1,9 +1,9 @@
 //! The uncommitted changes of one atomic transaction, and the charge for the state entries that it creates (A5).
 
+use bizra_proto::capacity::AssetCreators;
 use bizra_transaction::{Address, AssetId};
 
-use super::require;
-use crate::account_limit;
+use crate::account_limit::{Growth, Purpose};
 use crate::accounts::{Account, BlockAccounts};
 use crate::asset::{Asset, Holding};
 use crate::effect::Effect;
@@ -12,7 +12,7 @@ use crate::failure::Failure;
 use crate::stored::StorageError;
 use crate::validator::{Entries, EntryKey, OperationError};
 
-/// The price of a new holding in base units of the coin, and the number of accounts that it counts as.
+/// The number of accounts that a holding counts as, for the price and for the limit.
 const HOLDING_UNITS: u64 = 1;
 
 /// The same for an asset or a key list, which is several times larger.
@@ -49,8 +49,9 @@ pub(super) struct Stage<'s, 'c, E> {
     asset: Option<(AssetId, Asset)>,
     /// Base units charged for new entries.
     charged: u64,
-    /// What the new entries and accounts add to the account count.
-    growth: u64,
+    new_accounts: u64,
+    /// What the other new entries add to the account count.
+    new_units: u64,
 }
 
 impl<'s, 'c, E: Entries> Stage<'s, 'c, E> {
@@ -71,7 +72,8 @@ impl<'s, 'c, E: Entries> Stage<'s, 'c, E> {
             records: Changes(Vec::new()),
             asset: None,
             charged: 0,
-            growth: 0,
+            new_accounts: 0,
+            new_units: 0,
         }
     }
 
@@ -84,12 +86,28 @@ impl<'s, 'c, E: Entries> Stage<'s, 'c, E> {
         self.accounts.get(&address).copied().unwrap_or_else(|| self.before(address).0)
     }
 
-    pub(super) fn set_account(&mut self, address: Address, account: Account) -> Result<(), OperationError> {
-        if account != Account::default() && self.account(address) == Account::default() {
-            self.grow(1, Some(address))?;
-        }
+    /// Changes an account. Call [`Self::open_account`] first if it may be unused.
+    pub(super) fn set_account(&mut self, address: Address, account: Account) {
         self.accounts.set(address, account);
-        Ok(())
+    }
+
+    /// Charges the sender for an account if it is unused, and returns the account.
+    pub(super) fn open_account(&mut self, address: Address, purpose: Purpose) -> Result<Account, OperationError> {
+        if self.account(address) == Account::default() {
+            self.new_accounts += 1;
+            self.find_room(1, purpose)?;
+            self.bill(self.context.registry.capacity().account_charge())?;
+        }
+        Ok(self.account(address))
+    }
+
+    /// True if the capacity lets this issuer create an asset (A7). An owner consents by sending the transaction.
+    pub(super) fn may_issue(&self, issuer: Address) -> bool {
+        let registry = &self.context.registry;
+        match registry.capacity().asset_creators {
+            AssetCreators::Anyone => true,
+            AssetCreators::Owners => registry.is_privileged(issuer) || registry.is_privileged(self.sender),
+        }
     }
 
     /// Reads an entry other than a holding.
@@ -133,32 +151,54 @@ impl<'s, 'c, E: Entries> Stage<'s, 'c, E> {
         change(&mut holding)?;
         if holding != before {
             if stored.is_none() {
-                self.charge(HOLDING_UNITS, None)?;
+                self.charge(HOLDING_UNITS, if holding.frozen { Purpose::Freeze } else { Purpose::Ordinary })?;
             }
             self.holdings.set((asset, holder), (key, holding));
         }
         Ok(())
     }
 
-    /// Charges the sender for a new entry. If the entry is part of `account`, it may use the owners' reserve.
-    pub(super) fn charge(&mut self, units: u64, account: Option<Address>) -> Result<(), OperationError> {
-        self.grow(units, account)?;
-        let mut sender = self.account(self.sender);
-        sender.balance = sender.balance.checked_sub(units).ok_or(Failure::EntryChargeUnpaid)?;
-        self.charged += units;
-        self.set_account(self.sender, sender)
+    /// Charges the sender for a new entry other than an account.
+    pub(super) fn charge(&mut self, units: u64, purpose: Purpose) -> Result<(), OperationError> {
+        self.new_units += units;
+        self.find_room(units, purpose)?;
+        let price = self.context.registry.capacity().entry_price.get();
+        self.bill(price.checked_mul(units).ok_or(Failure::EntryChargeUnpaid)?)
     }
 
-    fn grow(&mut self, units: u64, account: Option<Address>) -> Result<(), OperationError> {
-        self.growth += units;
-        let count = self.context.account_count(self.block).unwrap_or_default().saturating_add(self.growth);
-        let parties = [account.map(|_| self.sender), account];
-        require(account_limit::has_room(count - 1, parties, self.context.registry), Failure::AccountLimitReached)
+    /// Finds room for more keys in a list that is already paid for. Otherwise, every list that a full ledger took for
+    /// its single key could grow to eight.
+    pub(super) fn lengthen_keys(&mut self, account: Address, added: usize) -> Result<(), OperationError> {
+        if added == 0 || !self.context.turn.rules.has_capacity {
+            return Ok(());
+        }
+        self.find_room(added as u64, Purpose::Keys(account))
+    }
+
+    fn bill(&mut self, amount: u64) -> Result<(), OperationError> {
+        let mut sender = self.account(self.sender);
+        sender.balance = sender.balance.checked_sub(amount).ok_or(Failure::EntryChargeUnpaid)?;
+        self.charged = self.charged.checked_add(amount).ok_or_else(supply_exceeded)?;
+        self.set_account(self.sender, sender);
+        Ok(())
+    }
+
+    /// Checks the limit for units that have already been counted.
+    fn find_room(&mut self, units: u64, purpose: Purpose) -> Result<(), OperationError> {
+        let count = self.context.account_count(self.block).unwrap_or_default();
+        let count_after = count.saturating_add(self.new_accounts + self.new_units);
+        let growth = Growth { sender: self.sender, purpose, units, count_after };
+        if let Some((key, used)) =
+            growth.admit(self.context.registry, self.context.turn.rules, |key| self.record(key))?
+        {
+            self.set_record(key, used);
+        }
+        Ok(())
     }
 
     /// Applies the changes to the block's state.
     pub(super) fn commit(self) -> Result<(), StorageError> {
-        let Self { block, context, charged, .. } = self;
+        let Self { block, context, charged, new_units, .. } = self;
         for (address, account) in self.accounts.0 {
             block.set(block.slot(&address), account);
         }
@@ -166,11 +206,8 @@ impl<'s, 'c, E: Entries> Stage<'s, 'c, E> {
         for (key, value) in holdings.chain(self.records.0) {
             context.turn.entries.set(key, Some(value))?;
         }
-        if charged > 0 {
-            *context.fees = context.fees.checked_add(charged).ok_or_else(supply_exceeded)?;
-            block.count_entries(charged);
-            context.effects.push(Effect::EntriesCharged { amount: charged });
-        }
+        block.count_entries(new_units);
+        context.collect_charge(charged)?;
         context.effects.extend(self.effects);
         Ok(())
     }

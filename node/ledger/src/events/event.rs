@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use bizra_proto::capacity::Capacity;
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
 use bizra_simplex::Version;
@@ -129,6 +130,8 @@ event_kinds! {
     PolicyApproved,
     /// A policy approved by more than two thirds of the power takes effect.
     PolicyUpdated,
+    /// A capacity approved by more than two thirds of the power takes effect.
+    CapacityUpdated,
     /// A member's owner voted for an owner's power limit.
     PowerLimitApproved,
     /// A power limit approved by more than two thirds of the power takes effect.
@@ -298,8 +301,9 @@ pub enum EventData {
     ReportRefused { owner: Address, consensus_key: [u8; 32], failure: Failure },
     ParametersApproved { owner: Address, parameters: Parameters },
     ParametersUpdated { parameters: Parameters },
-    PolicyApproved { voter: Address, policy: Policy },
+    PolicyApproved { voter: Address, policy: Policy, capacity: Option<Capacity> },
     PolicyUpdated { policy: Policy },
+    CapacityUpdated { capacity: Capacity },
     PowerLimitApproved { voter: Address, owner: Address, power_max: u64 },
     PowerLimitUpdated { owner: Address, power_max: u64 },
     ProbationFailed { owner: Address },
@@ -354,6 +358,7 @@ impl EventData {
             Self::ParametersUpdated { .. } => EventKind::ParametersUpdated,
             Self::PolicyApproved { .. } => EventKind::PolicyApproved,
             Self::PolicyUpdated { .. } => EventKind::PolicyUpdated,
+            Self::CapacityUpdated { .. } => EventKind::CapacityUpdated,
             Self::PowerLimitApproved { .. } => EventKind::PowerLimitApproved,
             Self::PowerLimitUpdated { .. } => EventKind::PowerLimitUpdated,
             Self::ProbationFailed { .. } => EventKind::ProbationFailed,

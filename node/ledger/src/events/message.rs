@@ -118,9 +118,13 @@ impl From<Event> for v1::Event {
             EventData::ParametersUpdated { parameters } => {
                 Self { parameters: Some(parameters_message(parameters)), ..base }
             }
-            EventData::PolicyApproved { voter, policy } => {
-                Self { account: voter.0.to_vec(), policy: Some(policy.into()), ..base }
-            }
+            EventData::PolicyApproved { voter, policy, capacity } => Self {
+                account: voter.0.to_vec(),
+                policy: Some(policy.into()),
+                capacity: capacity.map(Into::into),
+                ..base
+            },
+            EventData::CapacityUpdated { capacity } => Self { capacity: Some(capacity.into()), ..base },
             EventData::PolicyUpdated { policy } => Self { policy: Some(policy.into()), ..base },
             EventData::PowerLimitApproved { voter: account, owner, power_max }
             | EventData::PowerLimitUpdated { owner: account @ owner, power_max } => {

@@ -9,13 +9,14 @@
 //! 2. `BlockCreated`, `BlockValidated` and `ConsensusReached`, then `ValidatorJailed` or `ReportRefused` for each
 //!    equivocation that the block itself reports.
 //! 3. For each transaction, either `TransactionApplied` followed by its changes, or `TransactionFailed`.
-//! 4. At the cut-off of an epoch, `ParametersUpdated`, `PolicyUpdated`, `PowerLimitUpdated` and `ProbationFailed` where
-//!    they apply, then `ValidatorSetChosen`. In the last block of an epoch, `EpochEnded`.
+//! 4. At the cut-off of an epoch, `ParametersUpdated`, `PolicyUpdated`, `CapacityUpdated`, `PowerLimitUpdated` and
+//!    `ProbationFailed` where they apply, then `ValidatorSetChosen`. In the last block of an epoch, `EpochEnded`.
 //! 5. `BlockFinalized`.
 
 mod actions;
 mod event;
 mod message;
+mod movement;
 mod record;
 mod synthesis;
 mod whole;
@@ -25,6 +26,7 @@ pub use event::{
     Event, EventData, EventFilter, EventKind, Position, PositionError, ProposalInfo, Request, TransactionRef,
 };
 pub use message::parameters_message;
+pub use movement::Movement;
 pub use record::{BlockRecord, Verdict};
 pub use synthesis::{BlockEvents, SynthesisError};
 pub use whole::{Assembler, PartError, WholeBlock, batch_message, head_message};

@@ -27,9 +27,11 @@
 //! | 13 action failed | index (1) |
 //! | 14 entries charged | amount (8) |
 //! | 15 asset created | number (4) |
+//! | 16 capacity updated | capacity (17) |
 //!
 //! Adjacent runs have different verdicts, no run is empty, and effects are in the order in which they happened.
 
+use bizra_proto::capacity::Capacity;
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
 use bizra_simplex::block::BATCHES_PER_BLOCK_MAX;
@@ -281,6 +283,10 @@ fn write_effect(bytes: &mut Vec<u8>, effect: &Effect) {
             bytes.push(15);
             bytes.extend_from_slice(&asset.0.to_be_bytes());
         }
+        Effect::CapacityUpdated(capacity) => {
+            bytes.push(16);
+            bytes.extend_from_slice(&capacity.encode());
+        }
     }
 }
 
@@ -322,6 +328,7 @@ fn read_effect(fields: &mut Fields<'_>) -> Option<Effect> {
         13 => Effect::ActionFailed { action: fields.u8()? },
         14 => Effect::EntriesCharged { amount: fields.u64()? },
         15 => Effect::AssetCreated { asset: AssetId(fields.u32()?) },
+        16 => Effect::CapacityUpdated(Capacity::decode(&fields.take()?)?),
         _ => return None,
     })
 }

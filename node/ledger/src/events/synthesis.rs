@@ -187,7 +187,7 @@ impl BlockEvents {
         events: &mut Vec<Event>,
     ) -> Result<(), SynthesisError> {
         self.walk(batch, body, |this, verdict, of, transaction| {
-            let Transaction { sender, terms, action, .. } = transaction;
+            let Transaction { sender, terms, action, capacity, .. } = transaction;
             let request = Request::of(sender, &action);
             if let Verdict::Failed(failure) = verdict {
                 this.failed += 1;
@@ -214,7 +214,7 @@ impl BlockEvents {
                 AnyAction::Operation(operation) => this.operation(events, of, sender, *operation),
                 AnyAction::Ballot(ballot) => {
                     let data = match ballot {
-                        Ballot::UpdatePolicy(policy) => EventData::PolicyApproved { voter: sender, policy },
+                        Ballot::UpdatePolicy(policy) => EventData::PolicyApproved { voter: sender, policy, capacity },
                         Ballot::ApproveValidator { owner, power_max } => {
                             EventData::PowerLimitApproved { voter: sender, owner, power_max }
                         }
@@ -307,6 +307,7 @@ impl BlockEvents {
                     EventData::ParametersUpdated { parameters }
                 }
                 (AfterTransactions, Effect::PolicyUpdated(policy), _) => EventData::PolicyUpdated { policy },
+                (AfterTransactions, Effect::CapacityUpdated(capacity), _) => EventData::CapacityUpdated { capacity },
                 (AfterTransactions, Effect::PowerLimitUpdated { owner, power_max }, _) => {
                     EventData::PowerLimitUpdated { owner, power_max }
                 }

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use bizra_proto::capacity::{AssetCreators, Capacity};
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::{Admission, Policy};
 use bizra_simplex::types::{Digest, Epoch, Signature, View};
@@ -58,8 +59,13 @@ impl Chain {
     }
 
     fn vote(&mut self, voters: impl IntoIterator<Item = u8>, ballot: Ballot) -> Result<(), Failure> {
-        let mut vote = |voter| self.registry.vote(ballot, address(voter), &mut self.entries).map_err(failure);
+        let mut vote = |voter| self.registry.vote(ballot, None, address(voter), &mut self.entries).map_err(failure);
         voters.into_iter().try_for_each(&mut vote)
+    }
+
+    fn vote_capacity(&mut self, voter: u8, capacity: Capacity) -> Result<(), Failure> {
+        let ballot = Ballot::UpdatePolicy(self.registry.policy());
+        self.registry.vote(ballot, Some(capacity), address(voter), &mut self.entries).map_err(failure)
     }
 
     fn approve(&mut self, voters: impl IntoIterator<Item = u8>, owner: u8, power_max: u64) {
@@ -319,4 +325,24 @@ fn a_proof_over_the_genesis_hash_does_not_expire_from_version_4() {
             expected
         );
     }
+}
+
+#[test]
+fn a_capacity_needs_a_supermajority_and_survives_votes_without_one() {
+    let mut chain = Chain { protocol: Protocol::V6, ..Chain::new(4, Admission::Stake) };
+    let [wanted, other] = [500, 501].map(|limit| Capacity::new(7, limit, AssetCreators::Owners).unwrap());
+    assert_eq!(chain.vote_capacity(9, wanted), Err(Failure::NotAValidator));
+    for (voter, capacity) in [(1, wanted), (2, wanted), (3, other), (4, wanted), (4, Capacity::DEFAULT)] {
+        chain.vote_capacity(voter, capacity).unwrap();
+    }
+    let change_fee = |chain: &mut Chain, minimum_fee| {
+        chain.vote(1..=4, Ballot::UpdatePolicy(Policy { minimum_fee, ..Policy::default() })).unwrap();
+        chain.cut_off();
+        (chain.registry.policy().minimum_fee, chain.registry.capacity())
+    };
+    assert_eq!(change_fee(&mut chain, 1), (1, Capacity::DEFAULT));
+    chain.vote_capacity(4, wanted).unwrap();
+    assert_eq!(change_fee(&mut chain, 2), (2, wanted));
+    assert_eq!(chain.registry.ballots, BTreeMap::new());
+    assert_eq!(change_fee(&mut chain, 0), (0, wanted));
 }

@@ -26,6 +26,10 @@ pub enum Domain {
     Signal = b'g',
     /// Digests of the last blocks.
     RecentBlocks = b'h',
+    /// The capacity in force, unless it is the default.
+    Capacity = b'i',
+    /// The used part of a full ledger's reserve, by number (A8).
+    Reserves = b'j',
     /// The keys of an account that has set any, by address.
     Keys = b'k',
     /// Leader turns since the last cut-off, by owner.

@@ -29,4 +29,4 @@ pub use reports::is_reported;
 pub use reputation::LeaderRecord;
 pub use reputation::decode_turns;
 pub use standing::{Probation, Standing};
-pub use voting::{Ballots, decode_policy};
+pub use voting::{Ballots, decode_capacity, decode_policy};

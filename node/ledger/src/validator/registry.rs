@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
+use bizra_proto::capacity::Capacity;
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
 use bizra_simplex::planted::{Bug, planted};
@@ -19,7 +20,7 @@ use super::reputation::TurnCounts;
 use super::stake::{exceeded, read_stake, slash, write_stake};
 use super::standing::Standing;
 use super::versions;
-use super::voting::{Ballots, decode_policy};
+use super::voting::{Ballots, decode_capacity, decode_policy};
 use crate::failure::Failure;
 use crate::stored::StorageError;
 use bizra_transaction::{Address, Equivocation, KeyProof, Operation, Verify};
@@ -40,6 +41,16 @@ pub enum OperationError {
     Failed(Failure),
     /// The database failed.
     Storage(StorageError),
+}
+
+impl OperationError {
+    /// Separates a broken rule, which a receipt records, from a storage error, which stops execution.
+    pub(crate) fn into_failure(self) -> Result<Failure, StorageError> {
+        match self {
+            Self::Failed(failure) => Ok(failure),
+            Self::Storage(error) => Err(error),
+        }
+    }
 }
 
 impl From<StorageError> for OperationError {
@@ -107,6 +118,7 @@ pub struct Registry {
     pub(super) ballots: BTreeMap<Address, Ballots>,
     pub(super) parameters: Parameters,
     pub(super) policy: Policy,
+    pub(super) capacity: Capacity,
     /// The unbonding period that the genesis guarantees, in epochs.
     pub(super) unbonding_min: u32,
     /// The version that each consensus key last signaled.
@@ -136,6 +148,7 @@ impl Registry {
             ballots: BTreeMap::new(),
             parameters: *genesis,
             policy: Policy::default(),
+            capacity: Capacity::DEFAULT,
             unbonding_min: genesis.unbonding_epochs,
             signals: BTreeMap::new(),
             turn_counts: TurnCounts::default(),
@@ -181,7 +194,8 @@ impl Registry {
         entries: impl Iterator<Item = Result<(EntryKey, Vec<u8>), StorageError>>,
     ) -> Result<Self, StorageError> {
         let (mut registry, mut parameters) = (Self::empty(genesis), None);
-        let Self { validators, standings, sets, approvals, ballots, policy, signals, turn_counts, .. } = &mut registry;
+        let Self { validators, standings, sets, approvals, ballots, policy, capacity, signals, turn_counts, .. } =
+            &mut registry;
         for entry in entries {
             let (key, value) = entry?;
             let owner = Address(key.id());
@@ -203,6 +217,7 @@ impl Registry {
                     ballots.insert(owner, Ballots::decode(&value)?);
                 }
                 domain if domain == Domain::Policy as u8 => *policy = decode_policy(&value)?,
+                domain if domain == Domain::Capacity as u8 => *capacity = decode_capacity(&value)?,
                 domain if domain == Domain::Signal as u8 => {
                     signals.insert(key.id(), versions::decode(&value)?);
                 }
@@ -220,6 +235,11 @@ impl Registry {
     /// The policy in force.
     pub fn policy(&self) -> Policy {
         self.policy
+    }
+
+    /// The capacity in force.
+    pub fn capacity(&self) -> Capacity {
+        self.capacity
     }
 
     /// The parameters in force.

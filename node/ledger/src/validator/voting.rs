@@ -1,9 +1,10 @@
-//! The votes of members' owners on parameters, the policy and power limits (E7). A value takes effect at the first
-//! cut-off at which the owners of more than two thirds of the latest set's power vote for it. A later vote replaces the
-//! same owner's earlier vote on that subject, and the votes of an owner who has left the set are deleted.
+//! The votes of members' owners on parameters, the policy, the capacity and power limits (E7, A6). A value takes effect
+//! at the first cut-off at which the owners of more than two thirds of the latest set's power vote for it. A later vote
+//! replaces the same owner's earlier vote on that subject, and the votes of an owner who has left the set are deleted.
 
 use std::collections::BTreeMap;
 
+use bizra_proto::capacity::Capacity;
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::{Admission, Policy};
 use bizra_simplex::{Rules, Thresholds};
@@ -14,6 +15,7 @@ use super::record::{ValidatorSetRecord, corrupt};
 use super::registry::{OperationError, Registry};
 use super::stake::read_stake;
 use super::standing::KeptPrice;
+use crate::account_limit::refill_reserves;
 use crate::failure::Failure;
 use crate::stored::{Fields, StorageError};
 
@@ -27,15 +29,18 @@ const APPROVALS_MAX: usize = 16;
 pub struct Ballots {
     /// The policy that it votes for.
     pub policy: Option<Policy>,
+    /// The capacity that it votes for.
+    pub capacity: Option<Capacity>,
     /// The owners and power limits that it votes for, oldest first.
     pub approvals: Vec<(Address, u64)>,
 }
 
 impl Ballots {
-    /// The stored form: a version byte, 0 or 1 and the policy, then each owner and limit.
+    /// The stored form: a version byte, 1 for a policy plus 2 for a capacity, those values, then each owner and limit.
     fn encode(&self) -> Vec<u8> {
-        let mut bytes = vec![VERSION, self.policy.is_some().into()];
+        let mut bytes = vec![VERSION, u8::from(self.policy.is_some()) | u8::from(self.capacity.is_some()) << 1];
         bytes.extend(self.policy.iter().flat_map(Policy::encode));
+        bytes.extend(self.capacity.iter().flat_map(Capacity::encode));
         for (owner, limit) in &self.approvals {
             bytes.extend_from_slice(&owner.0);
             bytes.extend_from_slice(&limit.to_be_bytes());
@@ -48,16 +53,14 @@ impl Ballots {
         let mut fields = Fields(bytes);
         let mut read = || {
             fields.version(VERSION)?;
-            let policy = match fields.u8()? {
-                0 => None,
-                1 => Some(Policy::decode(&fields.take()?)?),
-                _ => return None,
-            };
+            let subjects = fields.u8().filter(|bits| *bits < 4)?;
+            let policy = if subjects & 1 == 0 { None } else { Some(Policy::decode(&fields.take()?)?) };
+            let capacity = if subjects & 2 == 0 { None } else { Some(Capacity::decode(&fields.take()?)?) };
             let mut approvals = Vec::new();
             while fields.end().is_none() {
                 approvals.push((Address(fields.take()?), fields.u64()?));
             }
-            Some(Self { policy, approvals })
+            Some(Self { policy, capacity, approvals })
         };
         read().ok_or_else(|| corrupt("an owner's ballots"))
     }
@@ -68,6 +71,11 @@ pub fn decode_policy(bytes: &[u8]) -> Result<Policy, StorageError> {
     bytes.try_into().ok().and_then(Policy::decode).ok_or_else(|| corrupt("the policy"))
 }
 
+/// Reads the stored capacity.
+pub fn decode_capacity(bytes: &[u8]) -> Result<Capacity, StorageError> {
+    bytes.try_into().ok().and_then(Capacity::decode).ok_or_else(|| corrupt("the capacity"))
+}
+
 /// True if these voters hold more than two thirds of the set's power.
 fn is_supermajority<'a>(set: &ValidatorSetRecord, voters: impl Iterator<Item = &'a Address>) -> bool {
     let power: u128 = voters.filter_map(|voter| set.of_owner(voter)).map(|member| u128::from(member.power)).sum();
@@ -75,12 +83,22 @@ fn is_supermajority<'a>(set: &ValidatorSetRecord, voters: impl Iterator<Item = &
 }
 
 impl Registry {
-    /// Records a ballot. A vote for the value in force withdraws the voter's pending vote on that subject.
-    pub fn vote(&mut self, ballot: Ballot, voter: Address, entries: &mut impl Entries) -> Result<(), OperationError> {
+    /// Records a ballot and the capacity that it includes. A vote for the value in force withdraws the voter's pending
+    /// vote on that subject.
+    pub fn vote(
+        &mut self,
+        ballot: Ballot,
+        capacity: Option<Capacity>,
+        voter: Address,
+        entries: &mut impl Entries,
+    ) -> Result<(), OperationError> {
         if self.latest()?.of_owner(&voter).is_none() {
             return Err(Failure::NotAValidator.into());
         }
         let mut ballots = self.ballots.get(&voter).cloned().unwrap_or_default();
+        if let Some(capacity) = capacity {
+            ballots.capacity = (capacity != self.capacity).then_some(capacity);
+        }
         match ballot {
             Ballot::UpdatePolicy(policy) => ballots.policy = (policy != self.policy).then_some(policy),
             Ballot::ApproveValidator { .. } if self.policy.admission == Admission::Stake => {
@@ -126,16 +144,25 @@ impl Registry {
         Ok(())
     }
 
-    /// Adopts the policy and the power limits that have enough votes, and returns those limits.
+    /// Returns the value of a subject that has enough votes.
+    fn agreed<T: PartialEq>(&self, latest: &ValidatorSetRecord, subject: fn(&Ballots) -> Option<T>) -> Option<T> {
+        self.ballots.values().filter_map(subject).find(|wanted| {
+            let voters = self.ballots.iter().filter(|(_, ballots)| subject(ballots).as_ref() == Some(wanted));
+            is_supermajority(latest, voters.map(|(voter, _)| voter))
+        })
+    }
+
+    /// Adopts the capacity, the policy and the power limits that have enough votes, and returns those limits.
     pub(super) fn adopt_ballots(
         &mut self,
         latest: &ValidatorSetRecord,
         entries: &mut impl Entries,
     ) -> Result<Vec<(Address, u64)>, StorageError> {
-        let policy = self.ballots.values().filter_map(|ballots| ballots.policy).find(|wanted| {
-            let voters = self.ballots.iter().filter(|(_, ballots)| ballots.policy == Some(*wanted));
-            is_supermajority(latest, voters.map(|(voter, _)| voter))
-        });
+        let capacity = self.agreed(latest, |ballots| ballots.capacity);
+        if let Some(capacity) = capacity {
+            self.set_capacity(capacity, entries)?;
+        }
+        let policy = self.agreed(latest, |ballots| ballots.policy);
         if let Some(policy) = policy {
             self.set_policy(policy, latest, entries)?;
         }
@@ -151,9 +178,18 @@ impl Registry {
         self.change_ballots(entries, |voter, ballots| {
             let is_member = latest.of_owner(&voter).is_some();
             ballots.policy = ballots.policy.filter(|_| is_member && policy.is_none());
+            ballots.capacity = ballots.capacity.filter(|_| is_member && capacity.is_none());
             ballots.approvals.retain(|(owner, _)| is_member && limits.iter().all(|(settled, _)| settled != owner));
         })?;
         Ok(limits)
+    }
+
+    /// Puts a capacity in force. This also refills the reserves, so that a higher price can protect them.
+    pub fn set_capacity(&mut self, capacity: Capacity, entries: &mut impl Entries) -> Result<(), StorageError> {
+        self.capacity = capacity;
+        let stored = (capacity != Capacity::DEFAULT).then(|| capacity.encode().to_vec());
+        entries.set(EntryKey::single(Domain::Capacity), stored)?;
+        refill_reserves(entries)
     }
 
     /// Puts a policy in force while `set` is the latest set.

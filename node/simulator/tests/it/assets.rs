@@ -7,7 +7,8 @@ use bizra_simulator::assets::{Coverage, run_on_ledger};
 fn the_model_predicts_every_outcome_in_blocks_with_several_transactions() {
     let mut coverage = Coverage::default();
     for seed in 0..100 {
-        let result = run_on_ledger(seed, Protocol::V5, 100).map(|covered| coverage.add(&covered));
+        let result = run_on_ledger(seed, if seed % 2 == 0 { Protocol::V5 } else { Protocol::V6 }, 100)
+            .map(|covered| coverage.add(&covered));
         assert_eq!(result, Ok(()), "seed {seed}");
     }
     assert_eq!(coverage.missing(), Vec::<String>::new());

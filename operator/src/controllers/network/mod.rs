@@ -98,7 +98,7 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
     let is_blocked = plan.roll.as_ref().is_some_and(|roll| matches!(roll.progress, roll::Progress::Waiting(_)));
     // The chain does not notify the operator when a vote takes effect.
     let in_force = policy::in_force(&observed);
-    let is_voting = in_force.is_some_and(|in_force| in_force.is_votable() && in_force.policy != network.spec.policy());
+    let is_voting = in_force.is_some_and(|in_force| in_force.needs_votes(&network.spec));
     let wait = if replaces || plan.roll.as_ref().is_some_and(|roll| roll.permit.is_some()) {
         REQUEUE_IN_PROGRESS
     } else if ready && !is_blocked && !is_voting && !projections::are_late(&network, &observed) {

@@ -1,34 +1,42 @@
-//! Compares the chain's admission mode and minimum fee with the spec. Performs no I/O. The members' Validators cast the
+//! Compares the chain's policy and capacity with the spec. Performs no I/O. The members' Validators cast the
 //! votes (see [`ballots`]).
 
 use bizra_proto::{
+    capacity::{CAPACITY_PROTOCOL_VERSION, Capacity},
     policy::{POLICY_PROTOCOL_VERSION, Policy},
     v1::{NodeStatus, SyncState},
 };
 
 use super::observe::Observed;
 use crate::{
-    api::{Code, Network, Validator, condition::POLICY_APPLIED},
+    api::{Code, Network, NetworkSpec, Validator, condition::POLICY_APPLIED},
     controllers::validator::ballots,
     domain::{
         conditions::{ConditionStatus, Reason, find},
         remote::reporters,
     },
-    ledger::{agreed, majority_weights, read_policy},
+    ledger::{agreed, majority_weights, read_capacity, read_policy},
 };
 
 /// What validators with more than a third of the power report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct InForce {
     pub(super) policy: Policy,
+    pub(super) capacity: Capacity,
     protocol_version: u32,
     total_power: u64,
 }
 
 impl InForce {
-    /// True if owners can vote on the policy.
-    pub(super) fn is_votable(self) -> bool {
-        self.protocol_version >= POLICY_PROTOCOL_VERSION
+    /// True if the spec differs in a setting on which owners can vote.
+    pub(super) fn needs_votes(self, spec: &NetworkSpec) -> bool {
+        self.protocol_version >= POLICY_PROTOCOL_VERSION && self.policy != spec.policy()
+            || self.protocol_version >= CAPACITY_PROTOCOL_VERSION && self.missing_capacity(spec).is_some()
+    }
+
+    /// The spec's capacity, if the chain has another.
+    fn missing_capacity(self, spec: &NetworkSpec) -> Option<Capacity> {
+        spec.capacity().filter(|wanted| *wanted != self.capacity)
     }
 }
 
@@ -38,7 +46,8 @@ pub(super) fn in_force(observed: &Observed) -> Option<InForce> {
     let total_power = polled().map(|status| status.total_power).max()?;
     let report = |status: &NodeStatus| {
         let policy = read_policy(status.policy.as_ref())?;
-        Some((status.power, InForce { policy, protocol_version: status.protocol_version, total_power }))
+        let capacity = read_capacity(status.capacity.as_ref())?;
+        Some((status.power, InForce { policy, capacity, protocol_version: status.protocol_version, total_power }))
     };
     let reporters = reporters(&observed.nodes.iter().collect::<Vec<_>>(), &observed.statuses);
     let own = reporters.into_iter().map(|(_, status)| status).filter(|status| status.sync_state() == SyncState::InSync);
@@ -56,10 +65,12 @@ pub(super) fn condition(
     observed: &Observed,
     in_force: Option<InForce>,
 ) -> (ConditionStatus, Reason) {
-    let Some(InForce { policy, protocol_version, total_power }) = in_force else { return last_known(network) };
-    let wanted = network.spec.policy();
-    if policy == wanted {
-        return applied(policy);
+    let Some(in_force @ InForce { policy, capacity, protocol_version, total_power }) = in_force else {
+        return last_known(network);
+    };
+    let (wanted, missing) = (network.spec.policy(), in_force.missing_capacity(&network.spec));
+    if policy == wanted && missing.is_none() {
+        return applied(&network.spec);
     }
     let voters = observed.validators.iter().filter(|validator| {
         network.metadata.name.as_ref() == Some(&validator.spec.network_ref.name) && ballots::has_key(validator)
@@ -67,10 +78,12 @@ pub(super) fn condition(
     let power = |validator: &Validator| validator.status.as_ref()?.power.as_ref()?.parse::<u64>().ok();
     let held = voters.filter_map(power).map(u128::from).sum();
     let admission = wanted.admission.name().to_lowercase();
-    let arguments = format!("approve-policy --admission {admission} --minimum-fee {}", wanted.minimum_fee);
-    let cause = if protocol_version < POLICY_PROTOCOL_VERSION {
+    let options = missing.map(capacity_options).unwrap_or_default();
+    let arguments = format!("approve-policy --admission {admission} --minimum-fee {}{options}", wanted.minimum_fee);
+    let needed = if missing.is_some() { CAPACITY_PROTOCOL_VERSION } else { POLICY_PROTOCOL_VERSION };
+    let cause = if protocol_version < needed {
         let message = format!(
-            "a change requires protocol version {POLICY_PROTOCOL_VERSION}, and the chain runs version {protocol_version}; set spec.image to an image that supports it, which the chain adopts in the epoch after more than two thirds of the power run it"
+            "a change requires protocol version {needed}, and the chain runs version {protocol_version}; set spec.image to an image that supports it, which the chain adopts in the epoch after more than two thirds of the power run it"
         );
         Reason::new(Code::ProtocolTooOld, message)
     } else if let Some(suspension) = ballots::suspension(network) {
@@ -82,23 +95,35 @@ pub(super) fn condition(
             "the operator votes with the members' owner keys; the change takes effect with the next validator set";
         Reason::new(Code::Approving, message)
     };
-    let message =
-        format!("the chain has {}, but the spec has {}: {}", describe(policy), describe(wanted), cause.message);
+    let message = format!(
+        "the chain has {}, but the spec has {}: {}",
+        describe(policy, missing.and(Some(capacity))),
+        describe(wanted, missing),
+        cause.message
+    );
     (ConditionStatus::False, Reason { message, ..cause })
 }
 
-fn applied(policy: Policy) -> (ConditionStatus, Reason) {
-    (ConditionStatus::True, Reason::new(Code::PolicyInForce, format!("the chain has {}", describe(policy))))
+fn capacity_options(Capacity { entry_price, entries_max, asset_creators }: Capacity) -> String {
+    let creators = asset_creators.name().to_lowercase();
+    format!(" --entry-price {entry_price} --entries-max {entries_max} --asset-creators {creators}")
+}
+
+fn applied(spec: &NetworkSpec) -> (ConditionStatus, Reason) {
+    let settings = describe(spec.policy(), spec.capacity());
+    (ConditionStatus::True, Reason::new(Code::PolicyInForce, format!("the chain has {settings}")))
 }
 
 /// The condition according to the previous status. The policy rarely changes, so an operator that has not polled the
 /// nodes yet, or cannot reach them, keeps reporting it.
 fn last_known(network: &Network) -> (ConditionStatus, Reason) {
     let (spec, old) = (&network.spec, network.status.as_ref());
-    if old
-        .is_some_and(|old| old.admission == Some(spec.admission) && old.minimum_fee.as_ref() == Some(&spec.minimum_fee))
-    {
-        return applied(spec.policy());
+    if old.is_some_and(|old| {
+        old.admission == Some(spec.admission)
+            && old.minimum_fee.as_ref() == Some(&spec.minimum_fee)
+            && spec.capacity().is_none_or(|wanted| old.capacity == Some(wanted.into()))
+    }) {
+        return applied(spec);
     }
     let previous = old.and_then(|old| find(&old.conditions, POLICY_APPLIED));
     if let Some(previous) = previous
@@ -111,8 +136,9 @@ fn last_known(network: &Network) -> (ConditionStatus, Reason) {
     (ConditionStatus::Unknown, Reason::new(Code::ChainSilent, message))
 }
 
-fn describe(policy: Policy) -> String {
-    format!("admission by {} and a minimum fee of {}", policy.admission, policy.minimum_fee)
+fn describe(policy: Policy, capacity: Option<Capacity>) -> String {
+    let capacity = capacity.map(|capacity| format!(" ({capacity})")).unwrap_or_default();
+    format!("admission by {} and a minimum fee of {}{capacity}", policy.admission, policy.minimum_fee)
 }
 
 #[cfg(test)]

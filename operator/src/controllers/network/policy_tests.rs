@@ -55,6 +55,24 @@ fn a_difference_from_the_spec_is_reported_with_its_cause_and_remedy() {
 }
 
 #[test]
+fn a_capacity_that_differs_from_the_spec_needs_version_6_and_votes() {
+    let mut network = network("demo-1");
+    let policies = [Some(network.spec.policy()); 4];
+    network.spec.capacity = serde_json::from_value(json!({})).unwrap();
+    assert!(reported(&network, &observed(5, policies, 4)).starts_with("True/"));
+    network.spec.capacity = serde_json::from_value(json!({"entryPrice": "7"})).unwrap();
+    for (version, start, remedy) in [
+        (5, "False/ProtocolTooOld", "requires protocol version 6"),
+        (6, "False/AwaitingApproval", "--minimum-fee 0 --entry-price 7 --entries-max 10000000 --asset-creators anyone"),
+    ] {
+        let reported = reported(&network, &observed(version, policies, 2));
+        assert!(reported.starts_with(start) && reported.contains(remedy), "{reported}");
+    }
+    network.status = serde_json::from_value(json!({"admission": "Approval", "minimumFee": "0"})).unwrap();
+    assert!(reported(&network, &network_observed()).starts_with("Unknown/"));
+}
+
+#[test]
 fn one_validator_cannot_hide_admission_by_stake() {
     let (approval, stake) = (Some(network("demo-1").spec.policy()), Some(Policy::default()));
     assert_eq!(in_force(&observed(4, [approval, stake, stake, stake], 4)).map(|in_force| in_force.policy), stake);

@@ -272,6 +272,7 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
         version: (!versions.is_empty()).then(|| shorten(&versions, 256)),
         admission: in_force.map(|in_force| in_force.policy.admission.into()).or(old.admission),
         minimum_fee: in_force.map(|in_force| in_force.policy.minimum_fee.to_string()).or(old.minimum_fee),
+        capacity: in_force.map(|in_force| in_force.capacity.into()).or(old.capacity),
         genesis_hash: match &plan.ceremony {
             Ceremony::Done { hash, .. } => Some(hash.clone()),
             // Keep the hash: it identifies the network's volumes if the genesis file is lost.

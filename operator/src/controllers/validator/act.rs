@@ -1,7 +1,7 @@
 //! Executes the plan: at most one write to the API server, or one transaction submitted to the nodes.
 
 use bizra_transaction::{
-    Address, AnyAction, ChainId, Envelope, KeyProof, Operation, Terms, TransactionId, UnsignedTransaction,
+    Address, AnyAction, Ballot, ChainId, Envelope, KeyProof, Operation, Terms, TransactionId, UnsignedTransaction,
 };
 use kube::{Resource as _, ResourceExt as _};
 use serde_json::json;
@@ -119,6 +119,7 @@ pub(super) fn sign(
         saga::Operation::Release(amount) => own(Operation::ReleaseStake { amount: *amount }),
         saga::Operation::Collect => own(Operation::ReleaseStake { amount: 0 }),
         saga::Operation::Vote(ballot) => AnyAction::Ballot(*ballot),
+        saga::Operation::VoteCapacity(policy, _) => AnyAction::Ballot(Ballot::UpdatePolicy(*policy)),
     };
     let (sender, signers) = (owner.address(), keys::signers(view, owner));
     let unsigned = if signers == [sender] {
@@ -127,6 +128,8 @@ pub(super) fn sign(
         let envelope = Envelope::new(view.genesis_hash, signers);
         UnsignedTransaction::format_2(sender, &terms, &envelope, &action).map_err(|error| build_error(&error))?
     };
+    let capacity = if let saga::Operation::VoteCapacity(_, capacity) = operation { Some(*capacity) } else { None };
+    let unsigned = unsigned.with_capacity(capacity).map_err(|error| build_error(&error))?;
     let bytes = unsigned.sign_all(&owner.signing_keys()).map_err(|error| build_error(&error))?;
     Ok(PendingTransaction {
         step: operation.step(),

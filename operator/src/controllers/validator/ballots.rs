@@ -9,13 +9,17 @@
 use std::sync::Arc;
 
 use bizra_proto::{
+    capacity::CAPACITY_PROTOCOL_VERSION,
     policy::{Admission, POLICY_PROTOCOL_VERSION},
     v1::GetValidatorResponse,
 };
 use bizra_simplex::Thresholds;
 use bizra_transaction::{Address, Ballot};
 
-use super::{observe::known_address, saga};
+use super::{
+    observe::known_address,
+    saga::{self, Operation},
+};
 use crate::{
     api::{Code, MemberSpec, Network, Reconciliation, Validator, condition},
     controllers::jailings,
@@ -85,7 +89,7 @@ pub fn suspension(network: &Network) -> Option<Reason> {
 
 /// The next vote of this owner. Without a pending vote, a member stands for the value in force, and a vote for that
 /// value withdraws a pending one.
-pub fn next(view: &OwnerView, owner: &[u8; 32], network: &Network, peers: &[Arc<Validator>]) -> Option<Ballot> {
+pub fn next(view: &OwnerView, owner: &[u8; 32], network: &Network, peers: &[Arc<Validator>]) -> Option<Operation> {
     // The version's first epoch begins a few blocks after its set is computed. Nodes reject the vote until then, and it
     // is resubmitted.
     if view.member(owner).is_none()
@@ -95,8 +99,13 @@ pub fn next(view: &OwnerView, owner: &[u8; 32], network: &Network, peers: &[Arc<
         return None;
     }
     let policy = network.spec.policy();
+    if let Some(capacity) = network.spec.capacity().filter(|_| view.set.protocol_version >= CAPACITY_PROTOCOL_VERSION)
+        && view.validator.capacity_vote.as_ref().map_or(view.capacity != capacity, |vote| *vote != capacity.into())
+    {
+        return Some(Operation::VoteCapacity(policy, capacity));
+    }
     if view.validator.policy_vote.as_ref().map_or(view.policy != policy, |vote| *vote != policy.into()) {
-        return Some(Ballot::UpdatePolicy(policy));
+        return Some(Operation::Vote(Ballot::UpdatePolicy(policy)));
     }
     if view.policy.admission != Admission::Approval {
         return None;
@@ -113,7 +122,7 @@ pub fn next(view: &OwnerView, owner: &[u8; 32], network: &Network, peers: &[Arc<
         })
     });
     let (owner, power_max) = open.take(APPROVALS_MAX).find(|(owner, wanted)| pending(*owner) != Some(*wanted))?;
-    Some(Ballot::ApproveValidator { owner, power_max })
+    Some(Operation::Vote(Ballot::ApproveValidator { owner, power_max }))
 }
 
 /// True if the operator could sign for this Validator's owner at the last check.

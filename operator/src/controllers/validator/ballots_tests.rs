@@ -342,6 +342,24 @@ fn an_upgraded_chain_gets_the_policy_of_the_spec_once_it_has_version_4() {
 }
 
 #[test]
+fn an_upgraded_chain_gets_the_capacity_of_the_spec_and_keeps_it_without_one() {
+    let mut network = network("demo-1");
+    let wanted = serde_json::json!({"entriesMax": 500, "assetCreators": "Owners"});
+    network.spec.capacity = Some(serde_json::from_value(wanted).unwrap());
+    let policy = network.spec.policy();
+    let mut world = World::start(network, 5, policy);
+    world.settle();
+    assert_eq!(world.applied, BTreeMap::new());
+    world.run(3);
+    assert!((0..4).all(|ordinal| world.steps(ordinal) == [SagaStep::UpdatePolicy]), "{:?}", world.applied);
+    (world.network.spec.capacity, world.network.spec.minimum_fee) = (None, "3".to_owned());
+    world.run(2);
+    let view = world.chain.owner(address(0));
+    assert_eq!(view.policy.minimum_fee, 3);
+    assert_eq!(view.capacity.to_string(), "entry price 1, at most 500 entries, asset creators Owners");
+}
+
+#[test]
 fn a_reverted_spec_withdraws_the_vote_and_a_paused_network_casts_none() {
     let mut world = World::new(api::Admission::Approval, 0);
     world.network.spec.admission = api::Admission::Stake;

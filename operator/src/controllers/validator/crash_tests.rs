@@ -39,7 +39,6 @@ use super::{
     plan::{FINALIZER, Step, plan, tests::owner},
     replacement::RelatedResources,
     report::status,
-    saga::Operation,
     test_chain::{self, TestChain, founder, key_of, total_funds},
 };
 use crate::{
@@ -228,7 +227,7 @@ impl State {
                 let view =
                     ledger.query(OwnerQuery { owner: voter.address(), transaction: None, candidates: &candidates });
                 if let Some(ballot) = ballots::next(&view, &voter.address().0, &network("demo-1"), &peers) {
-                    ledger.apply(&voter, &Operation::Vote(ballot), [0; 32]);
+                    ledger.apply(&voter, &ballot, [0; 32]);
                 }
             }
             ledger.end_epoch(&[]);

@@ -282,8 +282,7 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
         }
         plan.step = (!is_revoked).then_some(Step::Submit(pending));
     } else if plan.step.is_none() && keys::problem(validator, observed, address).is_none() {
-        let ballot = ballots::next(view, &address.0, network, &observed.peers);
-        plan.step = ballot.map(|ballot| Step::Prepare(Operation::Vote(ballot)));
+        plan.step = ballots::next(view, &address.0, network, &observed.peers).map(Step::Prepare);
     }
 }
 

@@ -8,7 +8,10 @@
 //! * Leaving: `DeactivateValidator → DeregisterValidator → ReleaseStake → CollectStake`.
 //! * Moving to another node does both.
 
-use bizra_proto::policy::Admission;
+use bizra_proto::{
+    capacity::Capacity,
+    policy::{Admission, Policy},
+};
 use bizra_simplex::Thresholds;
 use bizra_transaction::Ballot;
 
@@ -70,6 +73,8 @@ pub enum Operation {
     Collect,
     /// Casts a vote.
     Vote(Ballot),
+    /// Casts a policy vote that includes a capacity.
+    VoteCapacity(Policy, Capacity),
 }
 
 impl Operation {
@@ -85,7 +90,7 @@ impl Operation {
             Self::Release(_) => SagaStep::ReleaseStake,
             Self::Collect => SagaStep::CollectStake,
             Self::Vote(Ballot::ApproveValidator { .. }) => SagaStep::ApproveValidator,
-            Self::Vote(Ballot::UpdatePolicy(_)) => SagaStep::UpdatePolicy,
+            Self::Vote(Ballot::UpdatePolicy(_)) | Self::VoteCapacity(..) => SagaStep::UpdatePolicy,
         }
     }
 }

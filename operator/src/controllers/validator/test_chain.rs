@@ -226,6 +226,7 @@ impl TestChain {
             before: set(epoch.checked_sub(1)).unwrap_or_default(),
             receipt: query.transaction.and_then(|id| self.receipts.get(&id).cloned()),
             policy: self.registry.policy(),
+            capacity: self.registry.capacity(),
             candidates: query.candidates.iter().map(|&owner| (owner, self.validator(owner))).collect(),
         }
     }
@@ -248,6 +249,7 @@ impl TestChain {
             probation_failed: standing.probation == Probation::Failed,
             approvals: ballots.approvals.into_iter().map(approval).collect(),
             policy_vote: ballots.policy.map(Into::into),
+            capacity_vote: ballots.capacity.map(Into::into),
             ..Default::default()
         };
         let Some(validator) = entry(Domain::Validator).map(|bytes| Validator::decode(bytes).unwrap()) else {

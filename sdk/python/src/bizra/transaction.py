@@ -46,7 +46,9 @@ class Kind(IntEnum):
 
 
 # The kinds whose bodies have a fixed size.
-_BODY_BYTES = {2: 8, 3: 8, 5: 0, 6: 136, 7: 0, 8: 136, 9: 242, 10: 26, 11: 40, 12: 9}
+_BODY_BYTES = {2: 8, 3: 8, 5: 0, 6: 136, 7: 0, 8: 136, 9: 242, 10: 26, 11: 40}
+# Set in the first byte of a policy vote that includes a capacity.
+_HAS_CAPACITY = 0x80
 
 
 @dataclass(frozen=True, init=False)
@@ -295,6 +297,9 @@ def _read_body(reader: Reader, kind: int) -> Transfer | bytes:
     if kind == Kind.RegisterValidator:
         length = reader.take(1)
         return length + reader.take(length[0])
+    if kind == Kind.UpdatePolicy:
+        policy = reader.take(9)
+        return policy + reader.take(17 if policy[0] & _HAS_CAPACITY else 0)
     if kind not in _BODY_BYTES:
         raise DecodeError("UnknownKind", f"transaction kind {kind} is not supported")
     return reader.take(_BODY_BYTES[kind])

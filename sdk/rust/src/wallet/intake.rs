@@ -163,7 +163,7 @@ impl Intake<'_> {
                 (None, Wish::Wait) if self.calls.iter().all(|earlier| earlier.id != call.id) => {
                     Err(PayError::unknown(&call.id, waiters::NOT_STORED))
                 }
-                (Some(record), Wish::Execute(request)) if !record.matches(request.action()) => {
+                (Some(record), Wish::Execute(request)) if !record.matches(request.action(), request.capacity) => {
                     Err(PayError::IdInUse(call.id))
                 }
                 (Some(record), _) if record.sender != issuer.sender && record.body.outcome.is_none() => {
@@ -252,7 +252,10 @@ impl Intake<'_> {
         let minimum = if may_be_exempt { 0 } else { snapshot.rules.minimum_fee };
         let (fee, signers) = (request.fee.unwrap_or(minimum), issuer.signers_with(&request.co_signers));
         let prepare = |terms| {
-            issuer.prepare(&action, &signers, &snapshot, terms).map_err(|error| ("NotSigned", error.to_string()))
+            let unsigned = issuer.prepare(&action, &signers, &snapshot, terms);
+            unsigned
+                .and_then(|unsigned| Ok(unsigned.with_capacity(request.capacity)?))
+                .map_err(|error| ("NotSigned", error.to_string()))
         };
         let (cost, balance) = (debit(&action, issuer.sender).saturating_add(fee), budget.balance);
         let refusal = if let Some(recipient) = request.keyless {

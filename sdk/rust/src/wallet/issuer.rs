@@ -64,7 +64,7 @@ impl Issuer {
         signers.retain(|signer| signed.signers().contains(&signer.address()));
         let is_same = rules.cover(&signed)
             && (signed.sender, Some(signed.terms.nonce)) == (record.sender, record.nonce)
-            && record.matches(with_party(signed.action.clone(), signed.sender));
+            && record.matches(with_party(signed.action.clone(), signed.sender), signed.capacity);
         (is_same && keys(&signers) == signed.signers() && signed.has_valid_signatures())
             .then_some(Authority { signers, fee })
     }
@@ -99,7 +99,7 @@ impl Issuer {
         let fee = fee.unwrap_or(snapshot.rules.minimum_fee);
         let unsigned =
             self.prepare(&requested.action, &signers, snapshot, (nonce, fee, self.expiry_height(snapshot)))?;
-        sign(&signers, &unsigned, None).await
+        sign(&signers, &unsigned.with_capacity(requested.capacity)?, None).await
     }
 
     /// Signs a cancellation of the record.

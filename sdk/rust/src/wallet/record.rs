@@ -1,5 +1,6 @@
 //! What a store holds for one ID.
 
+use bizra_proto::capacity::Capacity;
 use bizra_transaction::{Address, AnyAction, AnyTransaction, TransactionId};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -108,8 +109,10 @@ impl Record {
     }
 
     /// True if a request for this action of the account repeats the record's.
-    pub(super) fn matches(&self, action: AnyAction<'_>) -> bool {
-        self.requested().is_none_or(|first| with_party(first.action, first.sender) == with_party(action, self.account))
+    pub(super) fn matches(&self, action: AnyAction<'_>, capacity: Option<Capacity>) -> bool {
+        self.requested().is_none_or(|first| {
+            first.capacity == capacity && with_party(first.action, first.sender) == with_party(action, self.account)
+        })
     }
 
     pub(super) fn add(&mut self, version: Version) {

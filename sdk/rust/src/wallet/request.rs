@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bizra_proto::capacity::Capacity;
 use bizra_transaction::{Address, AnyAction, AssetId, Instruction, PartyAction};
 
 use crate::signer::Signer;
@@ -37,6 +38,8 @@ impl Payment {
 pub struct Request {
     /// The action, without its memo.
     action: AnyAction<'static>,
+    /// The capacity that a policy vote includes.
+    pub capacity: Option<Capacity>,
     /// At most 512 bytes, visible to everyone.
     pub memo: Vec<u8>,
     /// In base units of the coin. Defaults to the chain's minimum.
@@ -74,6 +77,7 @@ impl From<AnyAction<'_>> for Request {
         let (memo, keyless) = (action.memo().to_vec(), keyless_recipient(&action));
         Self {
             action: with_memo(action, &[]),
+            capacity: None,
             memo,
             fee: None,
             id: None,

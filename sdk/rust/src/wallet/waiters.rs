@@ -66,7 +66,7 @@ impl Waiters {
     /// The request that a call has made for this record. Accounts that share a sponsor may use the same ID.
     pub(super) fn stated(&self, record: &Record) -> Option<Arc<Request>> {
         let (account, request) = self.lock().by_id.get(&record.id)?.stated.clone()?;
-        (account == record.account && record.matches(request.action())).then_some(request)
+        (account == record.account && record.matches(request.action(), request.capacity)).then_some(request)
     }
 
     pub(super) fn answer(&self, id: &str, result: &Result<Receipt, PayError>) {

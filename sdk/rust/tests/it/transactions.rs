@@ -1,6 +1,7 @@
 //! The vectors for addresses, signatures and transactions. Expected results are stated here, not computed.
 
 use bech32::{Bech32, Bech32m, ByteIterExt as _, Fe32, Fe32IterExt as _, Hrp};
+use bizra_proto::capacity::Capacity;
 use bizra_transaction::{Address, AnyAction, AnyTransaction, ChainId, Terms, TransactionId, UnsignedTransaction};
 use curve25519_dalek::constants::EIGHT_TORSION;
 use curve25519_dalek::scalar::clamp_integer;
@@ -122,9 +123,17 @@ pub(crate) fn transactions() -> Value {
     for bytes in all.clone() {
         all.push(atomic::in_format_2(&AnyTransaction::decode_any(&bytes).unwrap().action));
     }
+    let policy_votes = all.iter().filter_map(|bytes| {
+        let message = AnyTransaction::decode_any(bytes).unwrap().signed_message().concat();
+        UnsignedTransaction::from_message(&message).unwrap()?.with_capacity(Some(Capacity::DEFAULT)).ok()
+    });
+    let keys = [1, 2, 3].map(key);
+    let with_capacity: Vec<_> = policy_votes.map(|vote| vote.sign_all(&keys.each_ref()).unwrap().to_vec()).collect();
+    all.extend(with_capacity);
     let valid = all.iter().map(|bytes| {
-        let AnyTransaction { sender, terms, action, envelope, .. } = AnyTransaction::decode_any(bytes).unwrap();
-let name = format!("{}{}", action.name(), envelope.map_or("", |_| " in format 2"));
+        let AnyTransaction { sender, terms, action, capacity, envelope, .. } = AnyTransaction::decode_any(bytes).unwrap();
+        let capacity = capacity.map_or("", |_| " with a capacity");
+        let name = format!("{}{capacity}{}", action.name(), envelope.map_or("", |_| " in format 2"));
         json!({
             "name": name, "transaction": hex::encode(bytes), "id": TransactionId::of(bytes).to_string(),
             "kind": action.name(), "chainId": terms.chain.to_string(), "sender": sender.to_string(),

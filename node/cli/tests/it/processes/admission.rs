@@ -46,7 +46,7 @@ fn set(devnet: &Devnet, epoch: &str) -> Option<(u64, usize)> {
 }
 
 /// Returns all events of one type so far.
-fn events(devnet: &Devnet, kind: &str) -> Vec<serde_json::Value> {
+pub(super) fn events(devnet: &Devnet, kind: &str) -> Vec<serde_json::Value> {
     let (_, stream) = devnet.get(0, &format!("/v1/events?from=1:0&follow=false&types={kind}")).unwrap();
     let events = stream.lines().filter_map(|line| serde_json::from_str(line.strip_prefix("data: ")?).ok());
     events.filter(|event: &serde_json::Value| event["type"] == kind).collect()

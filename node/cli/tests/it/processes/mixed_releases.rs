@@ -7,6 +7,7 @@ use bizra_test_support::{named, wait, wait_for_count};
 use super::health::connect_members_and_pool;
 use super::peering::{FIFTH, seen};
 use crate::common::devnet::Devnet;
+use crate::common::process::command;
 
 /// Runs `action` while `load` is repeated, and then runs `load` once more. Every run must succeed.
 fn under_load(mut load: Command, action: impl FnOnce() + Send) {
@@ -51,7 +52,8 @@ fn members_upgrade_one_at_a_time_under_load() {
             devnet.stop(node);
             assert!(!devnet.log(node).contains("without a reservation"));
             payments_continue(&devnet);
-            devnet.run(node);
+            // Otherwise, three members would activate a version that the fourth does not support.
+            devnet.run_with(node, command(&[]).env("BIZRA_PROTOCOL_VERSION_LIMIT", "5"));
             wait_until_all_take_part(&devnet);
         });
         if node != FIFTH {

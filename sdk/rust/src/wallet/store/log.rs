@@ -135,8 +135,8 @@ fn restore(
     if !rules.cover(&signed) || signed.sender != record.sender {
         return Err(FOREIGN);
     }
-    let AnyTransaction { terms, action, .. } = signed;
-    if entry.cancels.is_none() && !record.matches(action) {
+    let AnyTransaction { terms, action, capacity, .. } = signed;
+    if entry.cancels.is_none() && !record.matches(action, capacity) {
         return Err(SIGNED_TWICE);
     }
     if record.nonce != Some(terms.nonce) {

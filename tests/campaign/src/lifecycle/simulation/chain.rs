@@ -191,6 +191,7 @@ impl Chain {
             power_limit: standing.power_limit,
             approvals: ballots.approvals.into_iter().map(approval).collect(),
             policy_vote: ballots.policy.map(Into::into),
+            capacity_vote: ballots.capacity.map(Into::into),
             ..Default::default()
         };
         if let Some(validator) = entry(Domain::Validator).map(|bytes| Validator::decode(bytes).unwrap()) {
