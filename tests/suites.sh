@@ -18,7 +18,7 @@ build_fast() {
     run build-tests cargo build --locked --workspace --tests --bin bizra-sim "${product[@]/#/--bin=}" &&
         run build-api-server cargo build --locked --workspace --test={api_server,campaign,mutate}
 }
-tools_system() { run build-tools tests/with.sh cluster edge postgres kafka prometheus -- true; }
+tools_system() { run build-tools tests/with.sh cluster edge postgres kafka prometheus nodejs python -- true; }
 build_system() { run build-tests cargo build --locked --workspace --test='*' --bin=bizra-{image,faults} "${product[@]/#/--bin=}"; }
 
 # api_server NAME TOOLS ARGUMENT...
@@ -64,7 +64,8 @@ suite_system() {
     step faults tests/with.sh bizra-{node,faults} -- tests/faults/run.sh "$bin/bizra-node" --kills 8 --cuts 2 --flips 8
     api_server lifecycle '' --test campaign -- --ignored lifecycle::
     api_server other-gateways edge -- --ignored manifests_for_other_gateways
-    rust_step services tests/with.sh "${product[@]}" edge postgres kafka prometheus -- \
+    step build-typescript tests/with.sh nodejs -- tests/npm.sh build
+    rust_step services tests/with.sh "${product[@]}" edge postgres kafka prometheus nodejs python -- \
         $cargo_test --test edge --test projections --test monitoring -- --test-threads 4
     rust_step e2e tests/e2e/test.sh
 }

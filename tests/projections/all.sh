@@ -9,6 +9,7 @@ export TEST_HANG_SECONDS=${TEST_HANG_SECONDS:-10800}
 [[ -z ${TEST_LIST:-} ]] || exec tests/cargo-test.sh --test projections -- --include-ignored
 features=(--features bizra-projections/all-stores)
 cargo build --locked --workspace --features bizra-projection/all-stores --bin bizra-node --bin bizra-projection
-tests/with.sh edge postgres pgbouncer kafka cassandra mongodb prometheus schemathesis browser -- \
+tests/with.sh nodejs -- tests/npm.sh build
+tests/with.sh edge postgres pgbouncer kafka cassandra mongodb prometheus schemathesis browser nodejs python -- \
     tests/cargo-test.sh "${features[@]}" --test projections -- --include-ignored --test-threads 1
 tests/cargo-test.sh --package bizra-projection --features all-stores --lib -- --include-ignored

@@ -8,7 +8,10 @@ import { ApiError, FormatError } from './errors.js';
 import { followEvents, type EventOptions, type LedgerEvent } from './events.js';
 import { Http, type ClientOptions, type RequestOptions } from './http.js';
 import { Fields } from './json.js';
+import { readPages, type Pages } from './pages.js';
 import { decodeHeaders } from './receipt/structures.js';
+import { periodQuery, readChanges, readListedHolding, readStatement } from './reports.js';
+import type { Changes, ListedHolding, Period, Statement } from './reports.js';
 import {
   chooseExpiryHeight,
   readAccount,
@@ -32,6 +35,11 @@ export interface ReadOptions extends RequestOptions {
 export interface StateOptions extends ReadOptions {
   /** Read the state after this block. The default is the latest block. */
   height?: bigint;
+}
+
+export interface ReportOptions extends ReadOptions {
+  /** The block that the node must have reached, such as that of a receipt. */
+  minHeight?: bigint;
 }
 
 /** The defaults are the minimum fee, the sender's next nonce, and an expiry 7,500 to 10,000 blocks ahead. */
@@ -93,6 +101,30 @@ export class Client {
   async holding(asset: number, address: Address | string, options: StateOptions = {}): Promise<Holding> {
     const path = `/v1/assets/${checkAsset(asset)}/holdings/${Address.parse(address).hex}`;
     return readHolding(await this.#readState(path, options));
+  }
+
+  /** `asset` may be `COIN`. If the node has no PostgreSQL read model, the error's reason is `NoHistory`. */
+  async statement(address: Address | string, asset: number, options: Period & ReportOptions = {}): Promise<Statement> {
+    const path = `/v1/accounts/${Address.parse(address).hex}/statements/${checkAsset(asset)}`;
+    return readStatement(await this.#readPages(path, options, periodQuery(options)));
+  }
+
+  /** Yields an account's holdings by asset number, including emptied ones. This needs no read model. */
+  async *holdings(address: Address | string, options: ReportOptions = {}): AsyncGenerator<ListedHolding, void> {
+    const pages = await this.#readPages(`/v1/accounts/${Address.parse(address).hex}/holdings`, options);
+    yield* pages.rows('holdings', readListedHolding);
+  }
+
+  /** Yields the accounts that have a balance of an asset, are allowed or are frozen. This needs a read model. */
+  async *holders(asset: number, options: ReportOptions = {}): AsyncGenerator<ListedHolding, void> {
+    const pages = await this.#readPages(`/v1/assets/${checkAsset(asset)}/holders`, options);
+    yield* pages.rows('holders', readListedHolding);
+  }
+
+  /** Returns the changes to an account, or to the asset with this number. This needs a read model. */
+  async changes(of: Address | string | number, options: ReportOptions = {}): Promise<Changes> {
+    const subject = typeof of === 'number' ? `assets/${checkAsset(of)}` : `accounts/${Address.parse(of).hex}`;
+    return readChanges(await this.#readPages(`/v1/${subject}/changes`, options));
   }
 
   /** Returns the numbers of the assets that a transaction created, in the order of its actions. */
@@ -204,6 +236,11 @@ export class Client {
       links.push(...page);
       from = next;
     }
+  }
+
+  #readPages(path: string, { minHeight = 0n, ...options }: ReportOptions, query = ''): Promise<Pages> {
+    const start = `${path}?minHeight=${checkU64(minHeight, 'minHeight')}${query}`;
+    return readPages((page) => this.#read(`${start}&${page}`, options));
   }
 
   #readState(path: string, { height, ...options }: StateOptions): Promise<Fields> {

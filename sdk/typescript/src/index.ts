@@ -24,6 +24,7 @@ export {
 export { FAILURES } from './receipt/failures.js';
 export { formatValidatorList, parseValidatorList, validatorsFromGenesis } from './receipt/validators.js';
 export { advanceValidators, verifyReceipt } from './receipt/verify.js';
+export { formatWithUnit } from './reports.js';
 export { secretKeySigner } from './signer.js';
 export {
   decodeMessage,
@@ -39,12 +40,13 @@ export { Wallet } from './wallet/wallet.js';
 
 export type { Action, AssetDefinition, KeyList, Powers, Roles } from './actions.js';
 export type { BatchOptions, BatchResult } from './batch.js';
-export type { AtomicRequest, ReadOptions, StateOptions } from './client.js';
+export type { AtomicRequest, ReadOptions, ReportOptions, StateOptions } from './client.js';
 export type { Blocker, DecodeReason, ReceiptReason } from './errors.js';
 export type { EventOptions, LedgerEvent } from './events.js';
 export type { ClientOptions, RequestOptions } from './http.js';
 export type { Validator, ValidatorList } from './receipt/validators.js';
 export type { VerifiedReceipt } from './receipt/verify.js';
+export type { Change, Changes, Gap, ListedHolding, Movement, Period, Statement, Unit } from './reports.js';
 export type { Account, AccountKeys, Asset, Chain, Holding, Receipt } from './responses.js';
 export type { Signer } from './signer.js';
 export type { Journal, JournalEntry } from './store/journal.js';

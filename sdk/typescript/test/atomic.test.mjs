@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { DecodeError, decodeMessage, formatAmount, FormatError, parseAmount, prepareAtomic } from '@bizra/sdk';
+import { DecodeError, decodeMessage, FormatError, prepareAtomic } from '@bizra/sdk';
+import { formatAmount, formatWithUnit, parseAmount } from '@bizra/sdk';
 
 import { createAsset, newAddress } from './support/accounts.mjs';
 
@@ -11,6 +12,11 @@ const party = newAddress();
 const terms = { chainId: 'a', genesisHash: '00'.repeat(32), nonce: 0n, fee: 0n, expiryHeight: 1n };
 const prepare = (actions) => prepareAtomic({ ...terms, sender: party, signers: [party], actions });
 const pay = { kind: 'Pay', party, asset: 1, recipient: party, amount: 1n };
+
+test('an amount with a unit keeps its sign', () => {
+  assert.equal(formatWithUnit(-7n, { code: 'EUR', decimals: 2 }), '-0.07 EUR');
+  assert.equal(formatWithUnit(7n, { code: undefined, decimals: 0 }), '7');
+});
 
 test('amounts convert exactly', () => {
   const cases = [['0', 0, 0n], ['0.07', 2, 7n], ['18.446744073709551615', 18, 2n ** 64n - 1n]];

@@ -36,6 +36,7 @@ from .errors import (
 from .events import Event, Position
 from .journal import FileJournal, Journal, JournalEntry
 from .receipt import VerifiedReceipt, verify_receipt
+from .reports import Change, Changes, Gap, ListedHolding, Movement, Statement, Unit
 from .responses import Account, AccountKeys, Asset, Chain, Holding, Receipt
 from .signer import Signer
 from .status import Blocker, PaymentStatus
@@ -58,12 +59,15 @@ __all__ = [
     "Blocker",
     "Burn",
     "Chain",
+    "Change",
+    "Changes",
     "Clawback",
     "Client",
     "CreateAsset",
     "DecodeError",
     "Event",
     "FileJournal",
+    "Gap",
     "HistoryChanged",
     "Holding",
     "InvalidReceipt",
@@ -71,7 +75,9 @@ __all__ = [
     "JournalEntry",
     "JournalError",
     "Kind",
+    "ListedHolding",
     "Mint",
+    "Movement",
     "NotApplied",
     "OutcomeUnknown",
     "Pay",
@@ -88,9 +94,11 @@ __all__ = [
     "Signer",
     "SignerError",
     "Sponsor",
+    "Statement",
     "StoreError",
     "Transaction",
     "Transfer",
+    "Unit",
     "UnsignedTransaction",
     "ValidatorList",
     "VerifiedReceipt",

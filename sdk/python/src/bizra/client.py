@@ -7,18 +7,21 @@ import re
 import time
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing
+from datetime import datetime
 from typing import Any, TypeVar
 
 from ._batch import Batches, submit_one
 from ._consensus import decode_headers
 from ._encoding import as_bytes, as_integer, as_text, check_unsigned
 from ._http import Transport, bad_response, convert_response
+from ._pages import paged
 from ._retry import READ_RETRY_SECONDS, Backoff
 from ._subscription import Cursor, subscribe
 from .actions import Action
 from .address import Address
 from .errors import RequestError
 from .events import Event, Position
+from .reports import Change, Changes, ListedHolding, Movement, Statement, boundary_query
 from .responses import Account, AccountKeys, Asset, Chain, Holding, Receipt
 from .transaction import Atomic, Transaction, UnsignedTransaction
 
@@ -63,11 +66,11 @@ class Client:
 
     def account(self, address: Address | str, *, height: int | None = None, min_height: int = 0) -> Account:
         """Returns an account. An unknown account has a balance of 0."""
-        return self._read(f"/v1/accounts/{Address.parse(address).hex()}?{_at(height, min_height)}", Account.from_json)
+        return self._read(f"{_account_path(address)}?{_at(height, min_height)}", Account.from_json)
 
     def keys(self, address: Address | str, *, height: int | None = None, min_height: int = 0) -> AccountKeys:
         """Returns an account's keys. An account that never set any has its address as its only key."""
-        path = f"/v1/accounts/{Address.parse(address).hex()}/keys"
+        path = f"{_account_path(address)}/keys"
         return self._read(f"{path}?{_at(height, min_height)}", AccountKeys.from_json)
 
     def asset(self, asset: int, *, height: int | None = None, min_height: int = 0) -> Asset:
@@ -88,6 +91,41 @@ class Client:
         """Returns an account's holding of an issued asset. An account that never held it has a balance of 0."""
         path = f"{_asset_path(asset)}/holdings/{Address.parse(address).hex()}"
         return self._read(f"{path}?{_at(height, min_height)}", Holding.from_json)
+
+    def statement(
+        self,
+        address: Address | str,
+        asset: int,
+        *,
+        start: int | datetime | None = None,
+        end: int | datetime | None = None,
+        min_height: int = 0,
+    ) -> Statement:
+        """Returns an account's statement of an asset or of `COIN`, by default from the genesis to the latest block.
+
+        `start` and `end` are heights or times. The period includes both heights, but not an `end` time. If the node
+        has no PostgreSQL read model, the error's reason is `NoHistory`.
+        """
+        path = f"{_account_path(address)}/statements/{check_unsigned('asset', asset, bits=32)}?minHeight={min_height:d}"
+        period = boundary_query("from", start) + boundary_query("to", end)
+        first, movements = paged(self._read, path + period, "movements", Movement.from_json)
+        return convert_response(first, lambda body: Statement.from_json(body, movements))
+
+    def holdings(self, address: Address | str, *, min_height: int = 0) -> Iterable[ListedHolding]:
+        """Lists an account's holdings by asset number, including emptied ones. This needs no read model."""
+        path = f"{_account_path(address)}/holdings?minHeight={min_height:d}"
+        return paged(self._read, path, "holdings", ListedHolding.from_json)[1]
+
+    def holders(self, asset: int, *, min_height: int = 0) -> Iterable[ListedHolding]:
+        """Lists the accounts that have a balance of an asset, are allowed or are frozen. This needs a read model."""
+        path = f"{_asset_path(asset)}/holders?minHeight={min_height:d}"
+        return paged(self._read, path, "holders", ListedHolding.from_json)[1]
+
+    def changes(self, subject: Address | str | int, *, min_height: int = 0) -> Changes:
+        """Returns the changes to an account, or to the asset with this number. This needs a read model."""
+        path = _asset_path(subject) if isinstance(subject, int) else _account_path(subject)
+        first, changes = paged(self._read, f"{path}/changes?minHeight={min_height:d}", "changes", Change.from_json)
+        return convert_response(first, lambda body: Changes.from_json(body, changes))
 
     def created_assets(self, receipt: Receipt) -> list[int]:
         """Returns the numbers of the assets that a transaction created, in the order of its actions."""
@@ -281,6 +319,10 @@ class Client:
 
 def _at(height: int | None, min_height: int) -> str:
     return f"minHeight={min_height:d}" + ("" if height is None else f"&height={height:d}")
+
+
+def _account_path(address: Address | str) -> str:
+    return f"/v1/accounts/{Address.parse(address).hex()}"
 
 
 def _asset_path(asset: int) -> str:

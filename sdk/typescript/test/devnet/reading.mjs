@@ -1,4 +1,4 @@
-// Events and offline receipts.
+// Queries, events and offline receipts.
 
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
@@ -18,6 +18,28 @@ function cut(response, limit) {
 
 export function readingTests({ url, genesisFile, client, newAccount }) {
   return {
+    async 'height 0 is the genesis, and no term of 0 gets a default'() {
+      const { open, to } = await newAccount();
+      const wallet = await open();
+      await wallet.pay({ to, amount: 5n });
+      const sender = wallet.address;
+      const { height, balance } = await client.account(sender, { height: 0n });
+      assert.deepEqual([height, balance, (await client.keys(sender, { height: 0n })).height], [0n, 0n, 0n]);
+      const actions = [{ kind: 'Pay', party: sender, asset: 0, recipient: to, amount: 1n }];
+      const prepare = (terms) => client.prepare({ sender, signers: [sender], actions, ...terms });
+      const { fee, nonce } = await prepare({ fee: 0n, nonce: 0n });
+      assert.deepEqual([fee, nonce], [0n, 0n]);
+      await assert.rejects(prepare({ expiryHeight: 0n }), /expiry/i);
+    },
+
+    async 'a statement needs a valid period and a read model'() {
+      const { to } = await newAccount();
+      await assert.rejects(client.statement(to, 0), { reason: 'NoHistory' });
+      for (const from of [Date.now(), new Date('tomorrow'), -1n]) {
+        await assert.rejects(client.statement(to, 0, { from }), { name: 'FormatError' });
+      }
+    },
+
     async 'events arrive once and in order across reconnects'(t) {
       const { open, to } = await newAccount();
       const wallet = await open();

@@ -1,0 +1,59 @@
+//! The forms in which reports show their values.
+
+use bizra_client::Unit;
+use bizra_node::description::title;
+use bizra_transaction::{Address, format_decimal};
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+/// The length of a checksummed address.
+pub(super) const ADDRESS_WIDTH: usize = 64;
+
+pub(super) fn or_empty(value: Option<impl ToString>) -> String {
+    value.map(|value| value.to_string()).unwrap_or_default()
+}
+
+pub(super) fn checksummed(address: Option<Address>) -> String {
+    address.map(|address| address.to_bech32m()).unwrap_or_default()
+}
+
+/// An amount such as `25.50 EUR`. The coin has no code.
+pub(crate) fn amount(unit: Unit, units: u64) -> String {
+    format_decimal(units, unit.decimals) + &or_empty(unit.code.map(|code| format!(" {code}")))
+}
+
+pub(crate) fn unit_text(unit: Unit) -> String {
+    match unit.code.zip(unit.issuer) {
+        Some((code, issuer)) => format!("{} ({})", unit.asset, title(code, issuer)),
+        None => "the coin, in base units".to_owned(),
+    }
+}
+
+/// Adds the fields of a unit to an object.
+pub(super) fn with_unit(mut object: Value, unit: Unit) -> Value {
+    object["asset"] = json!(unit.asset.0);
+    object["code"] = json!(unit.code.map(|code| code.to_string()));
+    object["decimals"] = json!(unit.decimals);
+    object["issuer"] = json!(unit.issuer.map(|issuer| issuer.to_string()));
+    object
+}
+
+/// RFC 3339, in UTC.
+pub(super) fn time(milliseconds: u64) -> String {
+    let time = i64::try_from(milliseconds).ok().and_then(|time| Timestamp::from_millisecond(time).ok());
+    time.map_or_else(|| format!("{milliseconds} ms"), |time| format!("{time:.3}"))
+}
+
+pub(super) fn memo_hex(memo: &[u8]) -> Option<String> {
+    (!memo.is_empty()).then(|| hex::encode(memo))
+}
+
+/// A memo as text, or in hex if it is not printable.
+pub(super) fn reference(memo: &[u8]) -> String {
+    bizra_node::memo::text(memo).map_or_else(|| or_empty(memo_hex(memo).map(|hex| format!("0x{hex}"))), str::to_owned)
+}
+
+/// Escapes control characters, and the invisible ones that reorder a line.
+pub(super) fn printable(text: &str) -> String {
+    text.escape_debug().to_string().replace("\\'", "'").replace("\\\"", "\"")
+}
