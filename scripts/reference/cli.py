@@ -12,7 +12,11 @@ from page import COLUMNS, GenerationError, document, link, paragraph, sentence, 
 PROGRAMS = ("bizra-node", "bizra-operator", "bizra-projection", "kubectl-bizra")
 HELP_TIMEOUT_SECONDS = 30
 SHARED_COMMANDS_MIN = 3
+# A description of this length is shared even between two commands.
+LONG_OPTION_WORDS = 18
+LINKS_REPEATED_MAX = 3
 LABEL_FLAGS_MAX = 4
+USAGE = "\nUsage: "
 EXAMPLES = "\nExamples:\n"
 SUBCOMMANDS = re.compile(r"^Commands:\n((?:  .*\n)+)\n?", re.MULTILINE)
 # An option's first line, and the more deeply indented lines of its description.
@@ -49,8 +53,13 @@ class Command:
     subcommands: list["Command"]
 
     @property
-    def summary(self) -> str:
-        return sentence(self.help.splitlines()[0])
+    def description(self) -> str:
+        return sentence(self.help.partition(USAGE)[0].strip())
+
+    @property
+    def syntax(self) -> str:
+        """The help after the description and the command's name."""
+        return self.help.partition(USAGE)[2].removeprefix(self.name)
 
     @property
     def options(self) -> list[Option]:
@@ -111,7 +120,8 @@ def shared_options(program: Command) -> list[OptionGroup]:
             users[option].append(command.name)
     by_users: dict[tuple[str, ...], list[Option]] = defaultdict(list)
     for option, names in users.items():
-        if len(names) >= SHARED_COMMANDS_MIN and option.flag != "--help":
+        minimum = 2 if len(option.words) >= LONG_OPTION_WORDS else SHARED_COMMANDS_MIN
+        if len(names) >= minimum and option.flag != "--help":
             by_users[tuple(names)].append(option)
     groups: list[OptionGroup] = []
     for commands, options in by_users.items():
@@ -124,16 +134,40 @@ def shared_options(program: Command) -> list[OptionGroup]:
     return groups
 
 
-def help_blocks(command: Command, groups: list[OptionGroup]) -> list[str]:
-    """Returns a command's help without its subcommands, and with links in place of the shared options."""
-    used = [group for group in groups if group.options[0] in command.options]
-    shared = {option for group in used for option in group.options}
+def linked_groups(command: Command, groups: list[OptionGroup]) -> list[OptionGroup]:
+    options = command.options
+    return [group for group in groups if group.options[0] in options and not group.is_global]
+
+
+def shared_links(command: Command, earlier: list[Command], groups: list[OptionGroup]) -> str:
+    """Links to a command's shared options, or to the first command with the same long list."""
+    used = linked_groups(command, groups)
+    if len(used) > LINKS_REPEATED_MAX:
+        for other in earlier:
+            if linked_groups(other, groups) == used:
+                return f"as for {short_link(other)}"
+    return ",\n".join(link(group.label, group.heading) for group in used)
+
+
+def short_link(command: Command) -> str:
+    return link(f"`{command.name.partition(' ')[2]}`", command.name)
+
+
+def help_blocks(command: Command, earlier: list[Command], groups: list[OptionGroup]) -> Iterator[str]:
+    """Yields a command's help, with links in place of its subcommands and of what it shares with other commands."""
+    if twin := next((other for other in earlier if other.syntax == command.syntax), None):
+        yield paragraph(command.description)
+        yield f"Same arguments and options as {short_link(twin)}."
+        return
+    shared = {option for group in groups for option in group.options}
     text, heading, examples = SUBCOMMANDS.sub("", command.help).partition(EXAMPLES)
     text = OPTION.sub(lambda match: "" if match[1] == "--help" or Option.parse(match) in shared else match[0], text)
-    # Remove the headings that have no options left.
-    text = re.sub(r"^[\w ]*[Oo]ptions:\n(?! )", "", text, flags=re.MULTILINE)
-    links = ",\n".join(link(group.label, group.heading) for group in used if not group.is_global)
-    return [code_block(f"{text.rstrip()}\n{heading}{examples}"), f"Shared options: {links}." if links else ""]
+    text = re.sub(r"^(?:Arguments|[\w ]*[Oo]ptions):\n", "", text, flags=re.MULTILINE)
+    yield code_block(f"{text.rstrip()}\n{heading}{examples}")
+    if links := shared_links(command, earlier, groups):
+        yield f"Shared options: {links}."
+    if links := ",\n".join(link(f"`{each.name.split()[-1]}`", each.name) for each in command.subcommands):
+        yield f"Subcommands: {links}."
 
 
 def group_blocks(level: str, groups: list[OptionGroup]) -> Iterator[str]:
@@ -143,7 +177,7 @@ def group_blocks(level: str, groups: list[OptionGroup]) -> Iterator[str]:
 
 
 def index(commands: list[Command]) -> str:
-    return table(["Command", "Purpose"], ([link(f"`{each.name}`", each.name), each.summary] for each in commands))
+    return table(["Command", "Purpose"], ([link(f"`{each.name}`", each.name), each.description] for each in commands))
 
 
 def generate(bin_dir: Path) -> str:
@@ -159,12 +193,11 @@ def generate(bin_dir: Path) -> str:
     ]
     for program in programs:
         groups = shared_options(program)
-        blocks += [f"## {program.name}", index(program.subcommands), *help_blocks(program, groups)]
+        blocks += [f"## {program.name}", *help_blocks(program, [], groups)]
         blocks += group_blocks("###", [group for group in groups if group.is_global])
-        for command in program.descendants():
-            blocks += [f"### {command.name}", *help_blocks(command, groups)]
-            if links := ",\n".join(link(f"`{each.name.split()[-1]}`", each.name) for each in command.subcommands):
-                blocks.append(f"Subcommands: {links}.")
+        commands = list(program.descendants())
+        for position, command in enumerate(commands):
+            blocks += [f"### {command.name}", *help_blocks(command, commands[:position], groups)]
         if linked := [group for group in groups if not group.is_global]:
             blocks += [f"### Shared options of {program.name}", *group_blocks("####", linked)]
     return document("Command-line reference", "the help text of the programs", blocks)

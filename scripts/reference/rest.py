@@ -17,6 +17,7 @@ Json = dict[str, Any]
 Response = tuple[str, Json]
 Item = TypeVar("Item")
 
+SHARED = "Shared parameters"
 START_ATTEMPTS = 3
 TIMEOUT_SECONDS = 60
 PORTS_PER_NODE = 10
@@ -105,7 +106,8 @@ def type_name(schema: Json) -> str:
 
 def body(message: Json) -> str:
     content = message.get("content", {})
-    return ", ".join(f"{type_name(each['schema'])} as `{media_type}`" for media_type, each in content.items())
+    bodies = (f"{type_name(each['schema'])} as `{media_type}`" for media_type, each in content.items())
+    return ", ".join(each.removesuffix(" as `application/json`") for each in bodies)
 
 
 def description(item: Json) -> str:
@@ -114,21 +116,27 @@ def description(item: Json) -> str:
     return sentence(item.get("description", ""))
 
 
-def yes_or_no(value: object) -> str:
-    return "Yes" if value else "No"
+def label(name: str, is_required: bool) -> str:
+    return f"`{name}`" if is_required else f"`{name}`?"
 
 
 def parameter_table(parameters: list[Json]) -> str:
-    rows = (
-        [f"`{each['name']}`", each["in"], type_name(each["schema"]), yes_or_no(each["required"]), description(each)]
-        for each in parameters
-    )
-    return table(["Parameter", "In", "Type", "Required", "Description"], rows)
+    def name(parameter: Json) -> str:
+        place = "" if parameter["in"] in ("path", "query") else f" ({parameter['in']})"
+        return label(parameter["name"], parameter["required"]) + place
+
+    rows = ([name(each), type_name(each["schema"]), description(each)] for each in parameters)
+    return table(["Parameter", "Type", "Description"], rows)
 
 
-def response_table(responses: list[Response]) -> str:
-    rows = ([status, body(each), description(each)] for status, each in responses)
-    return table(["Status", "Body", "Description"], rows)
+def response_blocks(responses: list[Response]) -> list[str]:
+    return [paragraph(f"Response {status}: {sentence(body(each))} {description(each)}") for status, each in responses]
+
+
+def repeated(parameters: list[Json]) -> list[Json]:
+    """Returns the most frequent definition of each name, if several routes have it."""
+    ranked = sorted((each for each in parameters if parameters.count(each) > 1), key=parameters.count)
+    return [each for _, each in sorted({each["name"]: each for each in ranked}.items())]
 
 
 def common(lists: list[list[Item]]) -> list[Item]:
@@ -137,27 +145,36 @@ def common(lists: list[list[Item]]) -> list[Item]:
 
 
 def route_blocks(
-    route: str, operation: Json, shared_parameters: list[Json], shared_responses: list[Response]
+    route: str, operation: Json, implied: list[Json], shared: list[Json], shared_responses: list[Response]
 ) -> Iterator[str]:
     yield f"### `{route}`"
     yield paragraph(operation["summary"])
     yield paragraph(description(operation))
-    if parameters := [each for each in operation.get("parameters", []) if each not in shared_parameters]:
-        yield parameter_table(parameters)
+    parameters = [each for each in operation.get("parameters", []) if each not in implied]
+    if own := [each for each in parameters if each not in shared]:
+        yield parameter_table(own)
+    if names := ", ".join(f"`{each['name']}`" for each in parameters if each in shared):
+        yield f"{link(SHARED, SHARED)}: {names}."
     if "requestBody" in operation:
         yield paragraph(f"Request body: {body(operation['requestBody'])}.")
-    yield response_table([each for each in operation["responses"].items() if each not in shared_responses])
+    yield from response_blocks([each for each in operation["responses"].items() if each not in shared_responses])
 
 
 def schema_blocks(name: str, schema: Json) -> Iterator[str]:
-    check_keywords(schema, OBJECT_KEYWORDS)
     yield f"### {name}"
-    yield paragraph(description(schema))
+    yield paragraph(sentence(schema.get("description", "")))
+    if "oneOf" in schema:
+        yield paragraph(f"Type: {type_name({'oneOf': schema['oneOf']})}.")
+        return
+    if "allOf" in schema:
+        included, schema = schema["allOf"]
+        yield paragraph(f"Includes the fields of {type_name(included)}.")
+    check_keywords(schema, OBJECT_KEYWORDS)
     rows = (
-        [f"`{field}`", type_name(each), yes_or_no(field in schema.get("required", [])), description(each)]
+        [label(field, field in schema.get("required", [])), type_name(each), description(each)]
         for field, each in schema["properties"].items()
     )
-    yield table(["Field", "Type", "Required", "Description"], rows)
+    yield table(["Field", "Type", "Description"], rows)
     if schema.get("additionalProperties") is False:
         yield "No other fields are allowed."
 
@@ -168,9 +185,6 @@ def render(openapi: Json) -> str:
         for path, methods in openapi["paths"].items()
         for method, operation in methods.items()
     }
-    summaries = (
-        [link(f"`{route}`", route), sentence(each["summary"].split(". ")[0])] for route, each in routes.items()
-    )
     blocks = [
         paragraph(
             """This page lists the routes and schemas of the REST API, which every node serves on port 7300. The same
@@ -178,16 +192,21 @@ def render(openapi: Json) -> str:
             [API reference](api.md#rest)."""
         ),
         paragraph(openapi["info"]["description"]),
-        "## Routes",
-        table(["Route", "Purpose"], summaries),
+        paragraph(
+            """A question mark follows the name of an optional parameter or field. Unless stated otherwise, bodies are
+            `application/json`, and parameters that are not in the path are in the query."""
+        ),
     ]
+    parameters = {route: operation.get("parameters", []) for route, operation in routes.items()}
+    shared = repeated([each for listed in parameters.values() for each in listed])
+    blocks += [f"## {SHARED}", parameter_table(shared), "## Routes"]
     queries = [route for route in routes if route.startswith("GET ")]
-    if parameters := common([routes[route].get("parameters", []) for route in queries]):
-        blocks += ["Every `GET` route also accepts these parameters:", parameter_table(parameters)]
+    if implied := [each for each in common([parameters[route] for route in queries]) if each in shared]:
+        blocks.append("Every `GET` route also accepts " + ", ".join(f"`{each['name']}`" for each in implied) + ".")
     if responses := common([list(each["responses"].items()) for each in routes.values()]):
-        blocks += ["Every route can also return these responses:", response_table(responses)]
+        blocks += ["Every route can also return these responses:", *response_blocks(responses)]
     for route, operation in routes.items():
-        blocks += route_blocks(route, operation, parameters if route in queries else [], responses)
+        blocks += route_blocks(route, operation, implied if route in queries else [], shared, responses)
     blocks.append("## Schemas")
     for name, schema in openapi["components"]["schemas"].items():
         blocks += schema_blocks(name, schema)
