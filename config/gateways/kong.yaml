@@ -67,6 +67,7 @@ spec:
         - method: {service: bizra.node.v1.Submissions}
         - method: {service: bizra.node.v1.Accounts}
         - method: {service: bizra.node.v1.Assets}
+        - method: {service: bizra.node.v1.Statements}
       backendRefs:
         - name: demo-api
           port: 7200

@@ -38,7 +38,7 @@ struct Arguments {
 }
 
 /// The tables that grow with every transaction.
-const TABLES: [&str; 3] = ["blocks", "transactions", "account_transactions"];
+const TABLES: [&str; 4] = ["blocks", "transactions", "account_transactions", "movements"];
 
 /// The time limit for one page of the explorer.
 const PAGE_MILLISECONDS_MAX: f64 = 1_000.0;

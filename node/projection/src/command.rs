@@ -278,7 +278,9 @@ impl PostgresArgs {
         let postgres = Postgres::new(&store.database, store.tls.into(), genesis, source.genesis_hash, keep_bytes)?;
         let history_server = async {
             match listen.filter(|_| generation == Generation::Current) {
-                Some(listen) => Server::builder().add_service(postgres.history()).serve(on_this_host(listen)).await,
+                Some(listen) => {
+                    Server::builder().add_routes(postgres.reader().into_routes()).serve(on_this_host(listen)).await
+                }
                 None => std::future::pending().await,
             }
         };

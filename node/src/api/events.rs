@@ -3,10 +3,14 @@
 use std::time::Duration;
 
 use bizra_proto::v1;
-use serde_json::{Map, Value};
+use serde::Serialize;
+use serde_json::Value;
+use utoipa::ToSchema;
 
 use super::assets::bodies::{DefinitionBody, KeysBody, RolesBody};
 use super::http::MemberBody;
+use super::json::{optional_amount, optional_hex, optional_text};
+use super::{CapacityBody, PolicyBody, PowerLimitBody};
 
 /// Interval between heartbeats on a stream. It is shorter than common proxy idle timeouts.
 pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
@@ -14,161 +18,253 @@ pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 /// The largest integer that JavaScript represents exactly.
 const EXACT_MAX: u64 = (1 << 53) - 1;
 
-/// Returns a JSON number, or a decimal string if JavaScript would round the number.
-fn exact(number: u64) -> Value {
-    if number > EXACT_MAX { number.to_string().into() } else { number.into() }
+/// Converts an event to JSON: camel-case names in alphabetical order, bytes in lower-case hex, amounts as decimal
+/// strings. Unset fields are omitted.
+pub fn event_json(event: &v1::Event) -> Value {
+    serde_json::json!(EventBody::from(event))
 }
 
-/// Converts an event to JSON: camel-case names, bytes in lower-case hex, amounts as decimal strings. Unset fields are
-/// omitted.
-pub fn event_json(event: &v1::Event) -> Value {
-    // Destructure exhaustively, so that a new field causes a compile error here.
-    let v1::Event {
-        height,
-        index,
-        r#type,
-        trace_id,
-        transaction_id,
-        account,
-        recipient,
-        amount,
-        fee,
-        nonce,
-        failure,
-        node_name,
-        consensus_key,
-        block_hash,
-        parent_hash,
-        epoch,
-        time_milliseconds,
-        batches,
-        transactions,
-        failed,
-        validators_hash,
-        validators,
-        total_power,
-        waiting,
-        parameters,
-        transaction_index,
-        kind,
-        memo,
-        expiry_height,
-        proposer,
-        view,
-        skipped_views,
-        signalled_version,
-        skipped,
-        members,
-        matures_in_epoch,
-        reserved_amount,
-        power_limit,
-        policy,
-        action,
-        asset,
-        holder,
-        definition,
-        roles,
-        paused,
-        allowed,
-        frozen,
-        keys,
-    } = event;
-    let mut fields = Map::new();
-    let mut put = |name: &str, value: Value| drop(fields.insert(name.to_owned(), value));
-    put("height", (*height).into());
-    put("index", (*index).into());
-    put("type", r#type.as_str().into());
-    for (name, bytes) in [
-        ("traceId", trace_id),
-        ("transactionId", transaction_id),
-        ("account", account),
-        ("recipient", recipient),
-        ("consensusKey", consensus_key),
-        ("blockHash", block_hash),
-        ("parentHash", parent_hash),
-        ("validatorsHash", validators_hash),
-        ("memo", memo),
-        ("holder", holder),
-    ] {
-        if !bytes.is_empty() {
-            put(name, hex::encode(bytes).into());
+/// A number, or a decimal string if JavaScript would round it.
+#[derive(Serialize, ToSchema)]
+#[serde(untagged)]
+enum ExactNumber {
+    Small(u64),
+    Large(String),
+}
+
+impl From<u64> for ExactNumber {
+    fn from(number: u64) -> Self {
+        if number > EXACT_MAX { Self::Large(number.to_string()) } else { Self::Small(number) }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct EventParametersBody {
+    epoch_blocks: u64,
+    unbonding_epochs: u32,
+    stake_per_power: ExactNumber,
+    slash_per_mille: u32,
+    protocol_version: u32,
+}
+
+impl From<v1::EventParameters> for EventParametersBody {
+    fn from(parameters: v1::EventParameters) -> Self {
+        Self {
+            epoch_blocks: parameters.epoch_blocks,
+            unbonding_epochs: parameters.unbonding_epochs,
+            stake_per_power: parameters.stake_per_power.into(),
+            slash_per_mille: parameters.slash_per_mille,
+            protocol_version: parameters.protocol_version,
         }
     }
-    for (name, text) in [("failure", failure), ("nodeName", node_name), ("kind", kind)] {
-        if !text.is_empty() {
-            put(name, text.as_str().into());
+}
+
+/// The `data` of a server-sent event. Its type determines which fields are set.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct EventBody {
+    height: u64,
+    index: u32,
+    r#type: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    trace_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transaction_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    account: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    recipient: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    amount: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fee: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    nonce: Option<ExactNumber>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failure: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    node_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    consensus_key: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    block_hash: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    parent_hash: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    epoch: Option<ExactNumber>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    time_milliseconds: Option<ExactNumber>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    batches: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transactions: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failed: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    validators_hash: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    validators: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    total_power: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    waiting: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    parameters: Option<EventParametersBody>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transaction_index: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    kind: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    memo: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expiry_height: Option<ExactNumber>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    proposer: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    view: Option<ExactNumber>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    skipped_views: Option<ExactNumber>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    signalled_version: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    skipped: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    members: Option<Vec<MemberBody>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    matures_in_epoch: Option<ExactNumber>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reserved_amount: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    power_limit: Option<PowerLimitBody>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    policy: Option<PolicyBody>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    action: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    asset: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    holder: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    definition: Option<DefinitionBody>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    roles: Option<RolesBody>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    paused: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    allowed: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    frozen: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    keys: Option<KeysBody>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    capacity: Option<CapacityBody>,
+}
+
+impl From<&v1::Event> for EventBody {
+    fn from(event: &v1::Event) -> Self {
+        // Destructure exhaustively, so that a new field causes a compile error here.
+        let v1::Event {
+            height,
+            index,
+            r#type,
+            trace_id,
+            transaction_id,
+            account,
+            recipient,
+            amount,
+            fee,
+            nonce,
+            failure,
+            node_name,
+            consensus_key,
+            block_hash,
+            parent_hash,
+            epoch,
+            time_milliseconds,
+            batches,
+            transactions,
+            failed,
+            validators_hash,
+            validators,
+            total_power,
+            waiting,
+            parameters,
+            transaction_index,
+            kind,
+            memo,
+            expiry_height,
+            proposer,
+            view,
+            skipped_views,
+            signalled_version,
+            skipped,
+            members,
+            matures_in_epoch,
+            reserved_amount,
+            power_limit,
+            policy,
+            action,
+            asset,
+            holder,
+            definition,
+            roles,
+            paused,
+            allowed,
+            frozen,
+            keys,
+            capacity,
+        } = event;
+        Self {
+            height: *height,
+            index: *index,
+            r#type: r#type.clone(),
+            trace_id: optional_hex(trace_id),
+            transaction_id: optional_hex(transaction_id),
+            account: optional_hex(account),
+            recipient: optional_hex(recipient),
+            amount: optional_amount(*amount),
+            fee: optional_amount(*fee),
+            nonce: nonce.map(Into::into),
+            failure: optional_text(failure),
+            node_name: optional_text(node_name),
+            consensus_key: optional_hex(consensus_key),
+            block_hash: optional_hex(block_hash),
+            parent_hash: optional_hex(parent_hash),
+            epoch: epoch.map(Into::into),
+            time_milliseconds: time_milliseconds.map(Into::into),
+            batches: *batches,
+            transactions: *transactions,
+            failed: *failed,
+            validators_hash: optional_hex(validators_hash),
+            validators: *validators,
+            total_power: optional_amount(*total_power),
+            waiting: (!waiting.is_empty()).then(|| waiting.iter().map(hex::encode).collect()),
+            parameters: parameters.map(Into::into),
+            transaction_index: *transaction_index,
+            kind: optional_text(kind),
+            memo: optional_hex(memo),
+            expiry_height: expiry_height.map(Into::into),
+            proposer: *proposer,
+            view: view.map(Into::into),
+            skipped_views: skipped_views.map(Into::into),
+            signalled_version: *signalled_version,
+            skipped: *skipped,
+            members: (!members.is_empty()).then(|| members.iter().cloned().map(Into::into).collect()),
+            matures_in_epoch: matures_in_epoch.map(Into::into),
+            reserved_amount: optional_amount(*reserved_amount),
+            power_limit: power_limit.clone().map(Into::into),
+            policy: policy.clone().map(Into::into),
+            action: *action,
+            asset: *asset,
+            holder: optional_hex(holder),
+            definition: definition.clone().map(Into::into),
+            roles: roles.clone().map(Into::into),
+            paused: *paused,
+            allowed: *allowed,
+            frozen: *frozen,
+            keys: keys.clone().map(Into::into),
+            capacity: capacity.clone().map(Into::into),
         }
     }
-    let amounts = [("amount", amount), ("fee", fee), ("totalPower", total_power), ("reservedAmount", reserved_amount)];
-    for (name, amount) in amounts {
-        if let Some(amount) = amount {
-            put(name, amount.to_string().into());
-        }
-    }
-    for (name, number) in [
-        ("nonce", nonce),
-        ("epoch", epoch),
-        ("timeMilliseconds", time_milliseconds),
-        ("expiryHeight", expiry_height),
-        ("view", view),
-        ("skippedViews", skipped_views),
-        ("maturesInEpoch", matures_in_epoch),
-    ] {
-        if let Some(number) = number {
-            put(name, exact(*number));
-        }
-    }
-    for (name, count) in [
-        ("transactionIndex", transaction_index),
-        ("action", action),
-        ("asset", asset),
-        ("batches", batches),
-        ("transactions", transactions),
-        ("failed", failed),
-        ("skipped", skipped),
-        ("validators", validators),
-        ("proposer", proposer),
-        ("signalledVersion", signalled_version),
-    ] {
-        if let Some(count) = count {
-            put(name, (*count).into());
-        }
-    }
-    for (name, value) in [
-        ("paused", serde_json::json!(paused)),
-        ("allowed", serde_json::json!(allowed)),
-        ("frozen", serde_json::json!(frozen)),
-        ("definition", serde_json::json!(definition.clone().map(DefinitionBody::from))),
-        ("roles", serde_json::json!(roles.clone().map(RolesBody::from))),
-        ("keys", serde_json::json!(keys.clone().map(KeysBody::from))),
-    ] {
-        if !value.is_null() {
-            put(name, value);
-        }
-    }
-    if !waiting.is_empty() {
-        put("waiting", waiting.iter().map(hex::encode).collect());
-    }
-    if !members.is_empty() {
-        put("members", members.iter().map(|member| serde_json::json!(MemberBody::from(member.clone()))).collect());
-    }
-    if let Some(limit) = power_limit {
-        put("powerLimit", serde_json::json!(super::PowerLimitBody::from(limit.clone())));
-    }
-    if let Some(policy) = policy {
-        put("policy", serde_json::json!(super::PolicyBody::from(policy.clone())));
-    }
-    if let Some(parameters) = parameters {
-        put(
-            "parameters",
-            serde_json::json!({
-                "epochBlocks": parameters.epoch_blocks,
-                "unbondingEpochs": parameters.unbonding_epochs,
-                "stakePerPower": exact(parameters.stake_per_power),
-                "slashPerMille": parameters.slash_per_mille,
-                "protocolVersion": parameters.protocol_version,
-            }),
-        );
-    }
-    Value::Object(fields)
 }

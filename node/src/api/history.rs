@@ -1,8 +1,6 @@
 //! Account history. Nodes do not index transactions by account; a node configured with a PostgreSQL read model forwards
 //! these queries to it.
 
-use std::time::Duration;
-
 use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{Path, Query, State};
 use axum::{Extension, Json};
@@ -10,30 +8,16 @@ use bizra_proto::v1;
 use bizra_proto::v1::history_client::HistoryClient;
 use bizra_transaction::Address;
 use serde::{Deserialize, Serialize};
-use tonic::transport::Channel;
 use utoipa::{IntoParams, ToSchema};
 
+use super::Gateway;
 use super::http::path_address;
+use super::json::{optional_amount, optional_hex, optional_text};
 use super::problem::Problem;
 use super::queries::{MinHeight, QueryError};
-use super::{Gateway, fairness};
-use crate::configuration::service_endpoint;
+use super::read_model::Recency;
+use super::statements::bodies::PaymentBody;
 use crate::event_store::Position;
-
-/// Timeout for the read model, so that a client never waits longer than this for the node's response.
-const READ_MODEL_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Interval between requests to a read model that has not reached the minimum height.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-/// Returns a client for the read model at `address`. It connects on first use. If the address is unusable, the node runs
-/// without account history.
-pub fn history_client(address: &str) -> Option<HistoryClient<Channel>> {
-    let endpoint = service_endpoint("--history (BIZRA_HISTORY)", address)
-        .inspect_err(|error| tracing::error!("account history is disabled: {error}"))
-        .ok()?;
-    Some(HistoryClient::new(endpoint.connect_timeout(READ_MODEL_TIMEOUT).timeout(READ_MODEL_TIMEOUT).connect_lazy()))
-}
 
 impl Gateway {
     /// Returns an account's transactions before a position, newest first. The read model lags behind the node, so it
@@ -45,25 +29,10 @@ impl Gateway {
         limit: u32,
         minimum: Option<MinHeight>,
     ) -> Result<v1::ListTransactionsResponse, QueryError> {
-        let mut client = self.history.clone().ok_or(QueryError::NoHistory)?;
         let before = before.map(|Position { height, index }| v1::TransactionPlace { height, index });
-        let request = v1::ListTransactionsRequest { account: account.0.to_vec(), before, limit };
-        loop {
-            let turn = self.history_turns.take(fairness::client()).await?;
-            let page = client.list_transactions(request.clone()).await.map_err(|status| {
-                tracing::warn!(%status, "the account history read model is not responding");
-                QueryError::HistoryAway
-            })?;
-            drop(turn);
-            let page = page.into_inner();
-            match minimum.filter(|minimum| page.height < minimum.height) {
-                None => return Ok(page),
-                Some(minimum) if tokio::time::Instant::now() >= minimum.deadline => {
-                    return Err(QueryError::HistoryBehind { written: page.height, minimum: minimum.height });
-                }
-                Some(_) => tokio::time::sleep(POLL_INTERVAL).await,
-            }
-        }
+        let request = &v1::ListTransactionsRequest { account: account.0.to_vec(), before, limit };
+        let call = |channel| async move { HistoryClient::new(channel).list_transactions(request.clone()).await };
+        self.forward(minimum, call, |page| Recency { written: page.height, preferred: None }).await
     }
 }
 
@@ -111,7 +80,7 @@ pub(super) struct AccountTransactionBody {
     time_milliseconds: u64,
     /// Kind of the transaction, such as `Transfer` or `ReserveStake`.
     kind: String,
-    /// Address of the sender.
+    /// The account that paid the fee.
     sender: String,
     /// Address of the recipient. Set only for a transfer.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -127,12 +96,14 @@ pub(super) struct AccountTransactionBody {
     /// The memo of a transfer, in hex. Omitted if it is empty.
     #[serde(skip_serializing_if = "Option::is_none")]
     memo: Option<String>,
+    /// Applied payments in which the account paid, received or acted.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    payments: Vec<PaymentBody>,
 }
 
 impl From<v1::AccountTransaction> for AccountTransactionBody {
     fn from(transaction: v1::AccountTransaction) -> Self {
         let place = transaction.place.unwrap_or_default();
-        let filled = |text: String| Some(text).filter(|text| !text.is_empty());
         Self {
             id: hex::encode(transaction.transaction_id),
             height: place.height,
@@ -140,11 +111,12 @@ impl From<v1::AccountTransaction> for AccountTransactionBody {
             time_milliseconds: transaction.time_milliseconds,
             kind: transaction.kind,
             sender: hex::encode(transaction.sender),
-            recipient: filled(hex::encode(transaction.recipient)),
-            amount: transaction.amount.map(|amount| amount.to_string()),
+            recipient: optional_hex(&transaction.recipient),
+            amount: optional_amount(transaction.amount),
             fee: transaction.fee.to_string(),
-            failure: filled(transaction.failure),
-            memo: filled(hex::encode(transaction.memo)),
+            failure: optional_text(transaction.failure),
+            memo: optional_hex(&transaction.memo),
+            payments: transaction.payments.into_iter().map(Into::into).collect(),
         }
     }
 }

@@ -85,7 +85,7 @@ impl Ids {
     get,
     path = "/v1/events",
     params(EventsQuery, ("last-event-id" = Option<String>, Header, description = "Resume after this position or cursor", pattern = "^[0-9]{1,19}:[0-9]{1,9}(:[0-9a-f]{64}(:0-[0-9a-f]{8}([.][0-9]{1,19}-[0-9a-f]{8})*)?)?$")),
-    responses((status = 200, description = "Events, each with its position or cursor as id", body = String, content_type = "text/event-stream"), Problem),
+    responses((status = 200, description = "Events, each with its position or cursor as id and an `EventBody` as data", body = String, content_type = "text/event-stream"), Problem),
 )]
 pub(super) async fn events(
     State(gateway): State<Gateway>,

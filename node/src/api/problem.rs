@@ -117,7 +117,8 @@ impl From<QueryError> for Problem {
         let (status, reason) = match error {
             // Not 410: the transaction may be pending, and clients poll on 404.
             QueryError::NotFound(_) | QueryError::NoReceiptSince { .. } => (StatusCode::NOT_FOUND, "NotFound"),
-            QueryError::Pruned { .. } => (StatusCode::GONE, "Pruned"),
+            QueryError::Invalid(_) => (StatusCode::BAD_REQUEST, "BadRequest"),
+            QueryError::Pruned { .. } | QueryError::HistoryPruned(_) => (StatusCode::GONE, "Pruned"),
             QueryError::Future { .. } => (StatusCode::NOT_FOUND, "FutureHeight"),
             // Not 503, which would make proxies eject the node: any client can request any height.
             QueryError::Behind { .. } | QueryError::HistoryBehind { .. } | QueryError::LinksBehind { .. } => {

@@ -19,6 +19,7 @@ use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::events::EventBody;
 use super::http_submissions::BODY_MAX_BYTES;
 use super::parameters::{self, Described};
 use super::problem::Problem;
@@ -26,7 +27,7 @@ use super::queries::WAIT_MAX;
 use super::trace::TRACEPARENT;
 use super::{
     Gateway, GatewayError, GatewayMetrics, SHUTDOWN_GRACE, assets, batch, explorer, fairness, history, http,
-    http_events, http_submissions, light,
+    http_events, http_submissions, light, statements,
 };
 use crate::connections::ClientListener;
 
@@ -82,7 +83,7 @@ pub async fn serve_http(
 #[derive(OpenApi)]
 #[openapi(
     info(title = "BIZRA node", description = "Amounts are decimal strings and bytes are hex."),
-    components(schemas(Problem))
+    components(schemas(Problem, EventBody))
 )]
 struct Document;
 
@@ -95,6 +96,11 @@ pub fn router(gateway: Gateway) -> Router {
         .routes(routes!(http::proof))
         .routes(routes!(http::account))
         .routes(routes!(history::transactions))
+        .routes(routes!(statements::http::statement))
+        .routes(routes!(statements::http::holdings))
+        .routes(routes!(statements::http::holders))
+        .routes(routes!(statements::http::account_changes))
+        .routes(routes!(statements::http::asset_changes))
         .routes(routes!(assets::http::keys))
         .routes(routes!(assets::http::assets))
         .routes(routes!(assets::http::asset))
@@ -140,6 +146,8 @@ struct Index {
     account: &'static str,
     assets: &'static str,
     history: &'static str,
+    holdings: &'static str,
+    statement: &'static str,
     transaction: &'static str,
     submit: &'static str,
     events: &'static str,
@@ -158,6 +166,8 @@ async fn index(headers: HeaderMap) -> Response {
         account: "/v1/accounts/{address}",
         assets: "/v1/assets",
         history: "/v1/accounts/{address}/transactions",
+        holdings: "/v1/accounts/{address}/holdings",
+        statement: "/v1/accounts/{address}/statements/{asset}",
         transaction: "/v1/transactions/{id}",
         submit: "POST /v1/transactions",
         events: "/v1/events?from=1:0",

@@ -274,6 +274,7 @@ async fn reflection_lists_only_the_services_of_this_port() {
         "bizra.node.v1.Assets",
         "bizra.node.v1.Events",
         "bizra.node.v1.Ledger",
+        "bizra.node.v1.Statements",
         "bizra.node.v1.Submissions",
         "grpc.health.v1.Health",
     ];

@@ -53,7 +53,8 @@ impl Chain {
         Self::start_in(&["--epoch-blocks", "64", "--accounts", "100"], &[("BIZRA_BACKUP", url)])
     }
 
-    fn start_with(arguments: &[&str]) -> Self {
+    /// Starts a devnet with these arguments.
+    pub fn start_with(arguments: &[&str]) -> Self {
         Self::start_in(arguments, &[])
     }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use bizra_ledger::events::EventData;
+use bizra_ledger::events::{EventData, Movement};
 use bizra_transaction::{Address, AssetDefinition, AssetId, KeyList, Roles};
 use tokio_postgres::Transaction;
 
@@ -16,39 +16,6 @@ pub(super) struct ActionPosition {
     pub(super) height: i64,
     pub(super) index: i32,
     pub(super) action: i16,
-}
-
-/// Funds that an action moved. The amount is part of a supply, and therefore below 2^63.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Movement {
-    asset: AssetId,
-    amount: i64,
-    kind: &'static str,
-    pub(super) party: Address,
-    pub(super) payer: Option<Address>,
-    pub(super) recipient: Option<Address>,
-}
-
-impl Movement {
-    pub(super) fn of(data: &EventData) -> Option<Self> {
-        let (asset, amount, kind, party, payer, recipient) = match *data {
-            EventData::Transferred { sender, recipient, amount, .. } => {
-                (AssetId::COIN, amount, "Pay", sender, Some(sender), Some(recipient))
-            }
-            EventData::AssetTransferred { asset, sender, recipient, amount, .. } => {
-                (asset, amount, "Pay", sender, Some(sender), Some(recipient))
-            }
-            EventData::AssetMinted { asset, minter, recipient, amount, .. } => {
-                (asset, amount, "Mint", minter, None, Some(recipient))
-            }
-            EventData::AssetBurned { asset, minter, amount, .. } => (asset, amount, "Burn", minter, Some(minter), None),
-            EventData::AssetClawedBack { asset, controller, holder, recipient, amount, .. } => {
-                (asset, amount, "Clawback", controller, Some(holder), Some(recipient))
-            }
-            _ => return None,
-        };
-        Some(Self { asset, amount: amount.cast_signed(), kind, party, payer, recipient })
-    }
 }
 
 #[derive(Debug)]
@@ -76,6 +43,8 @@ struct HoldingChange {
     balance: i64,
     allowed: Option<bool>,
     frozen: Option<bool>,
+    /// Whether the ledger has an entry for certain. Clearing a setting of an unknown holder creates none.
+    exists: bool,
     height: i64,
 }
 
@@ -93,7 +62,7 @@ impl AssetRows {
     /// Adds the event of an applied action.
     pub(super) fn add(&mut self, at: ActionPosition, data: EventData) {
         let height = at.height;
-        if let Some(movement) = Movement::of(&data) {
+        if let Some(movement) = data.movement() {
             return self.add_movement(at, movement);
         }
         match data {
@@ -111,6 +80,7 @@ impl AssetRows {
                 let change = self.holding(asset, holder, height);
                 change.allowed = allowed.or(change.allowed);
                 change.frozen = frozen.or(change.frozen);
+                change.exists |= [allowed, frozen].contains(&Some(true));
             }
             EventData::KeysUpdated { account, keys } => drop(self.keys.insert(account, (keys, height))),
             _ => {}
@@ -123,6 +93,10 @@ impl AssetRows {
         // As in the ledger, an amount of zero creates no holding.
         if asset == AssetId::COIN || amount == 0 {
             return;
+        }
+        let amount = amount.cast_signed();
+        for holder in payer.into_iter().chain(recipient) {
+            self.holding(asset, holder, at.height).exists = true;
         }
         match payer {
             Some(payer) => self.holding(asset, payer, at.height).balance -= amount,
@@ -167,8 +141,8 @@ impl AssetRows {
                 transaction, format!("asset_movements_{number} ({columns})"),
                 [INT8, INT4, INT2, INT8, INT8, TEXT, BYTEA, BYTEA, BYTEA],
                 rows, (at, row) => [
-                    at.height, at.index, at.action, i64::from(row.asset.0), row.amount, row.kind, bytes(&row.party),
-                    row.payer.as_ref().map(bytes), row.recipient.as_ref().map(bytes),
+                    at.height, at.index, at.action, i64::from(row.asset.0), row.amount.cast_signed(), row.kind,
+                    bytes(&row.party), row.payer.as_ref().map(bytes), row.recipient.as_ref().map(bytes),
                 ]
             );
         }
@@ -216,21 +190,26 @@ impl AssetRows {
         let holders = column(&self.holdings, |(_, holder), _| bytes(holder));
         let balances = column(&self.holdings, |_, change| change.balance);
         let heights = column(&self.holdings, |_, change| change.height);
+        let exist = column(&self.holdings, |_, change| change.exists);
         let sql = "INSERT INTO holdings AS known (asset, address, balance, updated_height)
-             SELECT * FROM unnest($1::bigint[], $2::bytea[], $3::bigint[], $4::bigint[])
+             SELECT asset, address, balance, height
+             FROM unnest($1::bigint[], $2::bytea[], $3::bigint[], $4::bigint[], $5::boolean[])
+                 AS change (asset, address, balance, height, has_entry)
+             WHERE has_entry
              ON CONFLICT (asset, address)
              DO UPDATE SET balance = known.balance + EXCLUDED.balance, updated_height = EXCLUDED.updated_height";
-        let written = transaction.execute(sql, &[&assets, &holders, &balances, &heights]).await?;
+        let written = transaction.execute(sql, &[&assets, &holders, &balances, &heights, &exist]).await?;
         let allowed = column(&self.holdings, |_, change| change.allowed);
         let frozen = column(&self.holdings, |_, change| change.frozen);
         if allowed.iter().chain(&frozen).any(Option::is_some) {
             let sql = "UPDATE holdings AS known
-                 SET allowed = coalesce(change.allowed, known.allowed), frozen = coalesce(change.frozen, known.frozen)
-                 FROM unnest($1::bigint[], $2::bytea[], $3::boolean[], $4::boolean[])
-                     AS change (asset, address, allowed, frozen)
+                 SET allowed = coalesce(change.allowed, known.allowed), frozen = coalesce(change.frozen, known.frozen),
+                     updated_height = change.height
+                 FROM unnest($1::bigint[], $2::bytea[], $3::boolean[], $4::boolean[], $5::bigint[])
+                     AS change (asset, address, allowed, frozen, height)
                  WHERE known.asset = change.asset AND known.address = change.address
                      AND coalesce(change.allowed, change.frozen) IS NOT NULL";
-            transaction.execute(sql, &[&assets, &holders, &allowed, &frozen]).await?;
+            transaction.execute(sql, &[&assets, &holders, &allowed, &frozen, &heights]).await?;
         }
         Ok(written)
     }
@@ -248,7 +227,7 @@ impl AssetRows {
     }
 }
 
-fn bytes(address: &Address) -> &[u8] {
+pub(super) fn bytes(address: &Address) -> &[u8] {
     &address.0
 }
 

@@ -6,7 +6,8 @@ use tokio_postgres::types::ToSql;
 pub(super) const PARTITION_BLOCKS: i64 = 100_000;
 
 /// The tables that are partitioned by height, and whose old partitions are dropped.
-pub(super) const PARTITIONED: [&str; 3] = ["account_transactions", "transactions", "asset_movements"];
+pub(super) const PARTITIONED: [&str; 5] =
+    ["account_transactions", "transactions", "asset_movements", "movements", "changes"];
 
 pub(super) type Value<'a> = &'a (dyn ToSql + Sync);
 

@@ -7,6 +7,11 @@ use tokio_postgres::Transaction;
 
 use crate::sink::SinkError;
 
+/// Makes a transaction's queries follow indexes. The newest rows have no statistics, so the planner could otherwise read
+/// a whole partition for a few rows.
+pub(super) const INDEX_PLANS: &str =
+    "SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL jit = off";
+
 pub(super) async fn connect(settings: &ConnectionString) -> Result<Connection, SinkError> {
     Connection::open(settings, "bizra-projection").await.map_err(|error| match error {
         ConnectError::Tls(error) => error.into(),

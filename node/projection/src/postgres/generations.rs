@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use bizra_proto::ceremony::decode_hex;
+use bizra_proto::ceremony::{Genesis, decode_hex};
 use tokio_postgres::Transaction;
 
 use super::connection::{Connection, begin, connect};
 use super::number::Number;
-use super::{Generation, Postgres, PostgresSink, rows};
+use super::{Generation, Postgres, PostgresSink, movements, rows};
 use crate::sink::SinkError;
 
 /// The advisory lock that must be held to create, replace or drop tables.
@@ -20,17 +20,22 @@ struct Migration {
     sql: &'static str,
     /// The tables that get new columns.
     altered: &'static [&'static str],
-    /// The new tables, each of which gets a view.
+    /// The new tables and views that readers see.
     added: &'static [&'static str],
 }
 
 /// Schema migrations, starting at version 2. They are additive, so the previous release keeps working on the result.
-const MIGRATIONS: [Migration; 2] = [
+const MIGRATIONS: [Migration; 3] = [
     Migration { sql: include_str!("schema-2.sql"), altered: &["blocks"], added: &[] },
     Migration {
         sql: include_str!("schema-3.sql"),
         altered: &["transactions"],
         added: &["assets", "holdings", "asset_movements", "account_keys"],
+    },
+    Migration {
+        sql: concat!(include_str!("schema-4.sql"), include_str!("schema-4-addresses.sql")),
+        altered: &["registry_events"],
+        added: &["payments", "movements", "statements", "holders", "changes", "coverage"],
     },
 ];
 
@@ -82,13 +87,20 @@ impl Postgres {
             transaction.batch_execute(SCHEMA).await?;
             self.put_genesis(&transaction).await?;
         }
+        if transaction.query_one("SELECT genesis_hash FROM watermark", &[]).await?.get::<_, &[u8]>(0)
+            != self.genesis_hash.0
+        {
+            let what = "the database contains another chain; use a different database, or drop the schemas `bizra` and `bizra_<number>`";
+            return Err(SinkError::Refused(what.to_owned()));
+        }
         migrate(&transaction, current.filter(|current| *current == number && !is_new)).await?;
+        movements::put_genesis(&transaction, &self.genesis).await?;
         if generation == Generation::Current && (current.is_none() || is_new) {
             switch_views(&transaction, number).await?;
         }
         transaction.commit().await?;
         let is_current = generation == Generation::Current;
-        PostgresSink::new(connection, number, is_current, self.genesis_hash, self.keep_bytes).await
+        PostgresSink::new(connection, number, is_current, self.keep_bytes).await
     }
 
     async fn put_genesis(&self, transaction: &Transaction<'_>) -> Result<(), SinkError> {
@@ -99,10 +111,8 @@ impl Postgres {
         let staked = "INSERT INTO accounts (address, balance, nonce, staked, updated_height) VALUES ($1, 0, 0, $2, 0)
              ON CONFLICT (address) DO UPDATE SET staked = EXCLUDED.staked";
         // Parsing the genesis has already validated addresses and amounts.
-        let of = |text: &str| decode_hex::<32>(text).map(|bytes| bytes.to_vec()).unwrap_or_default();
         let amount = |amount: Option<u64>| amount.unwrap_or_default().cast_signed();
-        let funded = genesis.accounts.iter().map(|entry| (of(&entry.address), amount(entry.balance())));
-        let (addresses, balances): (Vec<_>, Vec<_>) = funded.unzip();
+        let (addresses, balances) = funded_accounts(genesis);
         let funded = "INSERT INTO accounts (address, balance, nonce, staked, updated_height)
              SELECT *, 0, 0, 0 FROM unnest($1::bytea[], $2::bigint[])";
         transaction.execute(funded, &[&addresses, &balances]).await?;
@@ -124,6 +134,16 @@ impl Postgres {
         }
         put_parameters(transaction, 0, &genesis.parameters).await
     }
+}
+
+/// Returns the addresses and balances of the genesis, which parsing has already validated.
+pub(super) fn funded_accounts(genesis: &Genesis) -> (Vec<Vec<u8>>, Vec<i64>) {
+    let address = |text: &str| decode_hex::<32>(text).unwrap_or_default().to_vec();
+    genesis
+        .accounts
+        .iter()
+        .map(|entry| (address(&entry.address), entry.balance().unwrap_or_default().cast_signed()))
+        .unzip()
 }
 
 /// Applies missing migrations. `published` is the number of the generation if the views show it.

@@ -6,10 +6,12 @@
 
 mod assets;
 mod bulk;
+mod changes;
 mod connection;
 mod generations;
-mod history;
+mod movements;
 mod number;
+mod queries;
 mod rows;
 mod write;
 
@@ -22,6 +24,7 @@ use tokio_postgres::error::SqlState;
 use crate::sink::SinkError;
 use crate::tls::TlsFiles;
 use bizra_database::{ConnectionString, with_cause};
+pub use queries::Reader;
 pub use write::PostgresSink;
 
 /// Classes and codes of errors that a retry may fix: connections, resources, administrator intervention, conflicts

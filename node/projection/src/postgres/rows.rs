@@ -8,7 +8,8 @@ use bizra_ledger::events::{Event, EventData, WholeBlock};
 use bizra_proto::parameters::Parameters;
 use bizra_transaction::Address;
 
-use super::assets::{ActionPosition, AssetRows, Movement};
+use super::assets::{ActionPosition, AssetRows};
+use super::changes::ChangeRows;
 use super::number::Number;
 use crate::sink::{self, BlockStats, SinkError};
 
@@ -54,6 +55,7 @@ pub(super) enum RareUpdate {
     Registry {
         height: i64,
         index: i32,
+        transaction_index: Option<i32>,
         data: EventData,
     },
     Parameters {
@@ -82,6 +84,7 @@ pub struct Rows {
     pub(super) history: Vec<HistoryRow>,
     pub(super) accounts: BTreeMap<Address, Change>,
     pub(super) assets: AssetRows,
+    pub(super) changes: ChangeRows,
     pub(super) rare_updates: Vec<RareUpdate>,
 }
 
@@ -162,15 +165,23 @@ impl Rows {
                     self.pay(sender, height, fee);
                 }
             }
-            data if action.is_some() => {
-                let Some((row, action)) = self.transactions.get(first + place as usize).zip(action) else { return };
-                self.action(ActionPosition { height, index, action }, row.sender, data);
-            }
-            EventData::Transferred { sender, recipient, amount, .. } => {
+            EventData::Transferred { sender, recipient, amount, .. } if action.is_none() => {
                 self.transfer(sender, recipient, height, amount);
                 if recipient != sender {
                     self.history.push(HistoryRow { account: recipient, height, index, incoming: true });
                 }
+            }
+            data @ (EventData::Transferred { .. }
+            | EventData::AssetTransferred { .. }
+            | EventData::AssetMinted { .. }
+            | EventData::AssetBurned { .. }
+            | EventData::AssetClawedBack { .. }
+            | EventData::AssetCreated { .. }
+            | EventData::AssetUpdated { .. }
+            | EventData::HolderUpdated { .. }
+            | EventData::KeysUpdated { .. }) => {
+                let Some((row, action)) = self.transactions.get(first + place as usize).zip(action) else { return };
+                self.action(ActionPosition { height, index, action }, row.sender, data);
             }
             EventData::BlockCreated { .. }
             | EventData::BlockValidated { .. }
@@ -183,7 +194,23 @@ impl Rows {
             EventData::EpochEnded { epoch, .. } => {
                 self.rare_updates.push(RareUpdate::Ended { epoch: epoch.0.cast_signed(), height });
             }
-            data => {
+            data @ (EventData::StakeReserved { .. }
+            | EventData::StakeReleased { .. }
+            | EventData::StakePaidOut { .. }
+            | EventData::ValidatorRegistered { .. }
+            | EventData::ValidatorDeregistered { .. }
+            | EventData::ValidatorActivated { .. }
+            | EventData::ValidatorDeactivated { .. }
+            | EventData::ConsensusKeyRotated { .. }
+            | EventData::ValidatorJailed { .. }
+            | EventData::ReportRefused { .. }
+            | EventData::ParametersApproved { .. }
+            | EventData::PolicyApproved { .. }
+            | EventData::PolicyUpdated { .. }
+            | EventData::CapacityUpdated { .. }
+            | EventData::PowerLimitApproved { .. }
+            | EventData::PowerLimitUpdated { .. }
+            | EventData::ProbationFailed { .. }) => {
                 match data {
                     EventData::StakeReserved { owner, amount } => self.stake(owner, height, amount.cast_signed()),
                     EventData::StakePaidOut { owner, amount } => self.stake(owner, height, -amount.cast_signed()),
@@ -195,6 +222,7 @@ impl Rows {
                 self.rare_updates.push(RareUpdate::Registry {
                     height,
                     index: event.position.index.cast_signed(),
+                    transaction_index: event.transaction.map(|_| index),
                     data,
                 });
             }
@@ -211,7 +239,7 @@ impl Rows {
             | EventData::AssetUpdated { administrator: party, .. }
             | EventData::KeysUpdated { account: party, .. } => (Some(party), None, None),
             EventData::HolderUpdated { controller, holder, .. } => (Some(controller), None, Some(holder)),
-            _ => Movement::of(&data).map(|moved| (Some(moved.party), moved.payer, moved.recipient)).unwrap_or_default(),
+            _ => data.movement().map(|moved| (Some(moved.party), moved.payer, moved.recipient)).unwrap_or_default(),
         };
         for (account, incoming) in [(party, false), (payer, false), (affected, true)] {
             // The sender has had its row since `TransactionSubmitted`.
@@ -219,6 +247,7 @@ impl Rows {
                 self.merge_history(HistoryRow { account, height: at.height, index: at.index, incoming });
             }
         }
+        self.changes.add(at, &data);
         self.assets.add(at, data);
     }
 

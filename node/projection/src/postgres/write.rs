@@ -11,6 +11,7 @@ use tokio_postgres::types::Type;
 use super::bulk::{PARTITION_BLOCKS, PARTITIONED, Value, by_partition, copy, partition};
 use super::connection::{Connection, begin};
 use super::generations::{self, put_parameters, schema};
+use super::movements;
 use super::number::Number;
 use super::rows::{RareUpdate, Rows, time};
 use crate::sink::{Position, Sample, Sink, SinkError, Tip};
@@ -28,6 +29,8 @@ pub struct PostgresSink {
     partitions: BTreeSet<i64>,
     keep_bytes: Option<i64>,
     touched: Vec<Vec<u8>>,
+    /// Whether blocks that an earlier release wrote may still need movements.
+    is_migrating: bool,
 }
 
 impl PostgresSink {
@@ -35,20 +38,15 @@ impl PostgresSink {
         mut connection: Connection,
         generation: i32,
         is_current: bool,
-        genesis_hash: Digest,
         keep_bytes: Option<i64>,
     ) -> Result<Self, SinkError> {
         let transaction = begin(&mut connection, &schema(generation)).await?;
-        let row = transaction.query_typed_one("SELECT height, block_hash, genesis_hash FROM watermark", &[]).await?;
+        let row = transaction.query_typed_one("SELECT height, block_hash FROM watermark", &[]).await?;
         transaction.commit().await?;
-        if row.get::<_, &[u8]>(2) != genesis_hash.0 {
-            let what = "the database contains another chain; use a different database, or drop the schemas `bizra` and `bizra_<number>`";
-            return Err(SinkError::Refused(what.to_owned()));
-        }
         let hash = row.get::<_, Option<&[u8]>>(1).and_then(|hash| hash.try_into().ok()).map(Digest);
         let position = Position { height: row.get::<_, i64>(0).cast_unsigned(), hash };
         let (partitions, touched) = (BTreeSet::new(), Vec::new());
-        Ok(Self { connection, generation, is_current, position, partitions, keep_bytes, touched })
+        Ok(Self { connection, generation, is_current, position, partitions, keep_bytes, touched, is_migrating: true })
     }
 
     /// Switches readers to the rebuilt tables. Returns false if the current tables have more blocks.
@@ -58,6 +56,36 @@ impl PostgresSink {
 
     async fn begin(&mut self) -> Result<Transaction<'_>, SinkError> {
         begin(&mut self.connection, &schema(self.generation)).await
+    }
+
+    /// Adds movements to some of the blocks that an earlier release wrote, newest first. Returns false if no step remains.
+    async fn migrate_step(&mut self) -> Result<bool, SinkError> {
+        let transaction = self.begin().await?;
+        let last = movements::last_missing(&transaction).await?;
+        transaction.commit().await?;
+        let Some(last) = last else { return Ok(false) };
+        // Stop short of the limit, so that the migration does not make retention drop transactions.
+        if let Some(keep_bytes) = self.keep_bytes
+            && self.sizes().await?.iter().map(|(_, bytes)| bytes).sum::<i64>() > keep_bytes - keep_bytes / 10
+        {
+            tracing::warn!(from_height = last + 1, "no room for the statements of earlier blocks; raise --keep-gib");
+            return Ok(false);
+        }
+        self.partition(last, last).await?;
+        let transaction = self.begin().await?;
+        movements::fill(&transaction, last).await?;
+        transaction.commit().await?;
+        Ok(true)
+    }
+
+    /// Returns the number of each partition and its size in bytes, oldest first.
+    async fn sizes(&mut self) -> Result<Vec<(i64, i64)>, SinkError> {
+        let transaction = self.begin().await?;
+        let sql = "SELECT substring(relname FROM '[0-9]+$')::bigint, sum(pg_total_relation_size(oid))::bigint FROM pg_class
+             WHERE relispartition AND relkind = 'r' AND relnamespace = current_schema()::regnamespace GROUP BY 1 ORDER BY 1";
+        let sizes = transaction.query(sql, &[]).await?.iter().map(|row| (row.get(0), row.get(1))).collect();
+        transaction.commit().await?;
+        Ok(sizes)
     }
 
     /// Creates the partitions for these heights and the following partition. Attaching a table, unlike creating it as a
@@ -116,6 +144,7 @@ impl Sink for PostgresSink {
         if !is_mine || self.is_current && generations::current(&transaction).await? != Some(self.generation) {
             return Err(SinkError::Overtaken);
         }
+        movements::advance(&transaction, before.height.cast_signed(), height).await?;
         let mut written = copy!(
             transaction, "blocks (height, hash, parent, time, epoch, proposer, view, skipped_views, transactions, failed, skipped, batches,
                  bytes, signalled_version)",
@@ -150,12 +179,17 @@ impl Sink for PostgresSink {
         }
         written += put_accounts(&transaction, &rows).await?;
         written += rows.assets.write(&transaction).await?;
+        written += rows.changes.write(&transaction).await?;
         for update in &rows.rare_updates {
             put_rare_update(&transaction, update).await?;
+        }
+        if !rows.transactions.is_empty() {
+            written += movements::derive(&transaction, before.height.cast_signed() + 1, height).await?;
         }
         transaction.commit().await?;
         self.position = last.into();
         self.touched = rows.accounts.keys().take(SAMPLES_MAX).map(|account| account.0.to_vec()).collect();
+        self.is_migrating = self.is_migrating && self.migrate_step().await?;
         Ok(written)
     }
 
@@ -164,11 +198,8 @@ impl Sink for PostgresSink {
         let Some(keep_bytes) = self.keep_bytes else { return Ok(()) };
         let transaction = self.begin().await?;
         let oldest: i64 = transaction.query_one("SELECT oldest_height FROM watermark", &[]).await?.get(0);
-        let sizes = "SELECT substring(relname FROM '[0-9]+$')::bigint, sum(pg_total_relation_size(oid))::bigint FROM pg_class
-             WHERE relispartition AND relkind = 'r' AND relnamespace = current_schema()::regnamespace GROUP BY 1 ORDER BY 1";
-        let sizes: Vec<(i64, i64)> =
-            transaction.query(sizes, &[]).await?.iter().map(|row| (row.get(0), row.get(1))).collect();
         transaction.commit().await?;
+        let sizes = self.sizes().await?;
         let (dropped, next) = expired(&sizes, keep_bytes, oldest, partition(self.position.height.cast_signed()));
         for number in dropped {
             for table in PARTITIONED {
@@ -245,7 +276,9 @@ async fn put_rare_update(transaction: &Transaction<'_>, update: &RareUpdate) -> 
         }
         RareUpdate::Parameters { height, parameters } => put_parameters(transaction, *height, parameters).await?,
         RareUpdate::Chosen { height, data } => put_set(transaction, *height, data).await?,
-        RareUpdate::Registry { height, index, data } => put_registry(transaction, (*height, *index), data).await?,
+        RareUpdate::Registry { height, index, transaction_index, data } => {
+            put_registry(transaction, (*height, *index, *transaction_index), data).await?;
+        }
     }
     Ok(())
 }
@@ -270,7 +303,7 @@ async fn put_set(transaction: &Transaction<'_>, height: i64, data: &EventData) -
 
 async fn put_registry(
     transaction: &Transaction<'_>,
-    (height, index): (i64, i32),
+    (height, index, transaction_index): (i64, i32, Option<i32>),
     data: &EventData,
 ) -> Result<(), SinkError> {
     let (mut amount, mut key, mut failure) = (None, None, None);
@@ -321,8 +354,9 @@ async fn put_registry(
         let sql = "UPDATE validators SET status = $2, consensus_key = coalesce($3, consensus_key), updated_height = $4 WHERE owner = $1";
         transaction.execute(sql, &[&owner, &status, &key, &height]).await?;
     }
-    let sql = "INSERT INTO registry_events VALUES ($1, $2, $3, $4, $5, $6, $7)";
-    let values: [Value<'_>; 7] = [&height, &index, &data.kind().name(), &owner, &amount, &key, &failure];
+    let sql = "INSERT INTO registry_events VALUES ($1, $2, $3, $4, $5, $6, $7, $8)";
+    let values: [Value<'_>; 8] =
+        [&height, &index, &data.kind().name(), &owner, &amount, &key, &failure, &transaction_index];
     transaction.execute(sql, &values).await?;
     Ok(())
 }

@@ -4,7 +4,7 @@ use bizra_proto::v1;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 pub(crate) struct DefinitionBody {
     pub(super) code: String,
     pub(super) decimals: u32,
@@ -56,7 +56,7 @@ impl From<v1::AssetRoles> for RolesBody {
     }
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 pub(crate) struct KeysBody {
     pub(super) threshold: u32,
     pub(super) keys: Vec<String>,

@@ -57,7 +57,7 @@ impl AssetBody {
     }
 }
 
-fn invalid_path(_: PathRejection) -> Problem {
+pub(crate) fn invalid_path(_: PathRejection) -> Problem {
     Problem::bad_request("name the asset by its number, because codes are not unique; /v1/assets lists the assets")
 }
 

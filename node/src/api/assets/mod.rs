@@ -5,7 +5,7 @@ mod grpc;
 #[allow(unused_qualifications, reason = "caused by utoipa's macros")]
 pub(super) mod http;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
 use bizra_ledger::{Asset, Holding};
 use bizra_transaction::{Address, AssetId, KeyList};

@@ -9,7 +9,7 @@ use crate::api::testing::{CHAIN, OneNode};
 use crate::api::tests::{address, get, post, raw};
 use crate::atomic_testing::{atomic, create, mint, set_keys};
 
-async fn send(node: &OneNode, nonce: u64, instructions: &[Instruction]) -> Value {
+pub(crate) async fn send(node: &OneNode, nonce: u64, instructions: &[Instruction]) -> Value {
     let terms = Terms { chain: ChainId::new(CHAIN).unwrap(), nonce, fee: 0, expiry_height: 99 };
     let (_, admitted) = post(node, &atomic(Digest([6; 32]), terms, instructions, &[1, 3])).await;
     get(node, &format!("/v1/transactions/{}?waitMilliseconds=30000", admitted["id"].as_str().unwrap())).await.1

@@ -44,6 +44,8 @@ const BATCH_MAX_BYTES: u32 = 1 << 20;
 /// Deadline of one attempt of a query, and of a query with a minimum height, for which a node waits up to two seconds.
 const ATTEMPT: &str = "0.9s";
 const ATTEMPT_WITH_MIN_HEIGHT: &str = "2.8s";
+/// The same for a query that a node forwards to the read model, which other users can slow down.
+const ATTEMPT_WITH_READ_MODEL: &str = "2.8s";
 /// Maximum connections of one cluster to a node. A node accepts 128 submission streams from one address.
 const CONNECTIONS_PER_NODE: u32 = 160;
 /// The bytes of a response that a node may send ahead of the client.
@@ -372,6 +374,7 @@ struct Route {
 fn routes(gateway: &GatewaySpec) -> Vec<Value> {
     let exact = |path: &str| json!({"path": path});
     let below = |path: &str| json!({"prefix": path});
+    let matching = |pattern: &str| json!({"safe_regex": {"regex": pattern}});
     let posted =
         json!({"prefix": "/v1/transactions", "headers": [{"name": ":method", "string_match": {"exact": "POST"}}]});
     let with = |prefix: &str, name: &str| json!({"prefix": prefix, "query_parameters": [{"name": name, "present_match": true}]});
@@ -384,6 +387,10 @@ fn routes(gateway: &GatewaySpec) -> Vec<Value> {
     let pages = (!has_public_explorer(gateway)).then_some(Scope::Read);
     let routes = [
         Route { scope: pages, ..query(with(EXPLORER, "minHeight"), "read-http", ATTEMPT_WITH_MIN_HEIGHT) },
+        Route {
+            scope: pages,
+            ..query(matching("/explorer/(accounts|assets)/.+"), "read-http", ATTEMPT_WITH_READ_MODEL)
+        },
         Route { scope: pages, ..query(below(EXPLORER), "read-http", ATTEMPT) },
         route(exact("/bizra.node.v1.Ledger/Submit"), Scope::Submit, "submit-grpc", DEADLINE),
         route(exact("/bizra.node.v1.Ledger/SubmitStream"), Scope::Stream, STREAM_CLUSTER, STREAM),
@@ -391,6 +398,7 @@ fn routes(gateway: &GatewaySpec) -> Vec<Value> {
         route(exact("/bizra.node.v1.Ledger/GetTransaction"), Scope::Read, "read-grpc", WAITING),
         route(below("/bizra.node.v1.Events/"), Scope::Events, "read-grpc", STREAM),
         query(grpc_min_height, "read-grpc", ATTEMPT_WITH_MIN_HEIGHT),
+        query(below("/bizra.node.v1.Statements/"), "read-grpc", ATTEMPT_WITH_READ_MODEL),
         query(below("/bizra.node.v1."), "read-grpc", ATTEMPT),
         route(below("/grpc.reflection."), Scope::Read, STREAM_CLUSTER, DEADLINE),
         query(below("/grpc."), "read-grpc", ATTEMPT),
@@ -399,6 +407,8 @@ fn routes(gateway: &GatewaySpec) -> Vec<Value> {
         route(below("/v1/events"), Scope::Events, "read-http", STREAM),
         route(with("/", "waitMilliseconds"), Scope::Read, "read-http", WAITING),
         query(with("/", "minHeight"), "read-http", ATTEMPT_WITH_MIN_HEIGHT),
+        query(matching("/v1/.+/(transactions|holdings|holders|changes)"), "read-http", ATTEMPT_WITH_READ_MODEL),
+        query(matching("/v1/accounts/.+/statements/.+"), "read-http", ATTEMPT_WITH_READ_MODEL),
         query(below("/"), "read-http", ATTEMPT),
     ];
     routes.iter().map(|route| route.configuration(gateway)).collect()

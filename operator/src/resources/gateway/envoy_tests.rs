@@ -32,10 +32,13 @@ fn routes_require_a_scope_only_with_authentication() {
     };
     assert!(routes(&open).iter().all(|route| scope(route).is_none()));
     let scopes: Vec<String> = routes(&named).iter().map(|route| scope(route).unwrap()).collect();
-    let expected = "read read tx:submit tx:stream tx:stream read events read read read read \
-                    tx:submit tx:submit events read read read";
+    let expected = "read read read tx:submit tx:stream tx:stream read events read read read read read \
+                    tx:submit tx:submit events read read read read read";
     assert_eq!(scopes.join(" "), expected);
-    assert_eq!(routes(&pages).iter().map(scope).collect::<Vec<_>>()[..3], [None, None, Some("tx:submit".to_owned())]);
+    assert_eq!(
+        routes(&pages).iter().map(scope).collect::<Vec<_>>()[..4],
+        [None, None, None, Some("tx:submit".to_owned())]
+    );
 }
 
 #[test]

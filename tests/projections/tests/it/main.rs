@@ -10,8 +10,11 @@ mod postgres;
 mod postgres_assets;
 mod postgres_operations;
 mod released;
+mod reports;
 mod retention;
 mod scenario;
+mod statements;
+mod statements_at_scale;
 #[cfg(feature = "all-stores")]
 mod stores;
 #[cfg(feature = "all-stores")]

@@ -13,6 +13,14 @@ use tokio_postgres::{Client, NoTls};
 
 use crate::{postgres_assets, scenario};
 
+/// Reverts the tables to schema version 3.
+pub(crate) const REVERT_SCHEMA_4: &str = "SET search_path = bizra_1; LOCK watermark;
+     DELETE FROM migrations WHERE version = 4;
+     DROP TABLE movements, changes, statement_progress, movement_gaps CASCADE;
+     DROP VIEW payments, holders CASCADE;
+     ALTER TABLE registry_events DROP COLUMN transaction_index CASCADE;
+     CREATE VIEW bizra.registry_events AS SELECT * FROM registry_events";
+
 pub(crate) async fn client(postgres: &Postgres) -> Client {
     let (client, connection) = tokio_postgres::connect(&postgres.url(), NoTls).await.unwrap();
     tokio::spawn(connection);
@@ -34,6 +42,24 @@ pub(crate) async fn reach(client: &Client, height: i64) {
         progress.observe(stored);
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
+}
+
+/// Waits until all blocks have movements, and asserts that these explain every balance.
+pub(crate) async fn migrated(client: &Client) {
+    let mut progress = Progress::new("the movements of earlier blocks");
+    let sql = "SELECT movements_from_height FROM bizra.coverage";
+    while let first @ 1.. = client.query_one(sql, &[]).await.unwrap().get::<_, i64>(0) {
+        progress.observe(first);
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    let unexplained = "SELECT * FROM (
+             SELECT *, sum(amount) OVER (PARTITION BY account, asset ORDER BY height NULLS LAST, index, step) FROM (
+                 SELECT account, asset, height, index, step, amount, balance FROM bizra.movements
+                 UNION ALL SELECT address, 0, NULL, 0, 0, 0, balance FROM bizra.accounts
+                 UNION ALL SELECT address, asset, NULL, 0, 0, 0, balance FROM bizra.holdings
+             ) entries
+         ) summed WHERE sum <> balance OR balance < 0 LIMIT 5";
+    assert_eq!(postgres_assets::text(client, unexplained, &[]).await, "");
 }
 
 /// Asserts that every stored transaction and block matches the node's event log. Returns the number of transactions.
@@ -140,7 +166,7 @@ async fn run_documented_queries(client: &Client) -> usize {
     let queries: Vec<&String> = queries.iter().filter(|query| !query.trim().is_empty()).collect();
     for query in &queries {
         let sql = query.replace(":'account'", &format!("'\\x{account}'"));
-        let sql = sql.replace(":'holder'", &format!("'\\x{}'", scenario::address(scenario::BUYER)));
+        let sql = sql.replace(":'holder'", &format!("'{}'", scenario::address(scenario::BUYER).to_bech32m()));
         let rows = client.query(&sql, &[]).await;
         let rows = rows.unwrap_or_else(|error| panic!("{query}: {error:?}"));
         // Nothing failed in this chain, and this account has no stake.
@@ -163,6 +189,7 @@ async fn write_first_schema(chain: &Chain, postgres: &Postgres) -> i64 {
          CREATE VIEW bizra.blocks AS SELECT * FROM blocks;
          CREATE VIEW bizra.transactions AS SELECT * FROM transactions";
     let client = client(postgres).await;
+    client.batch_execute(REVERT_SCHEMA_4).await.unwrap();
     client.batch_execute(revert).await.unwrap();
     watermark(&client).await
 }
@@ -203,6 +230,7 @@ async fn postgresql_stores_every_row_once_despite_kills_and_a_rebuild_is_atomic(
     let unknown = "SELECT max(height) FROM bizra.blocks WHERE signalled_version IS NULL";
     assert_eq!(client.query_one(unknown, &[]).await.unwrap().get::<_, i64>(0), migrated_at);
     postgres_assets::compare(&chain.grpc(4), &client).await;
+    migrated(&client).await;
     // Readers must see a complete chain throughout the rebuild.
     let before = watermark(&client).await;
     let tables = "SELECT current FROM bizra.generations";
@@ -237,7 +265,8 @@ async fn postgresql_stores_every_row_once_despite_kills_and_a_rebuild_is_atomic(
         (compare_transactions(&chain, &client).await, compare_accounts(&chain, &client).await);
     assert!(transactions > 3_000 && accounts > 100, "{transactions} transactions, {accounts} accounts");
     postgres_assets::compare(&chain.grpc(4), &client).await;
-    assert_eq!(run_documented_queries(&client).await, 15);
+    migrated(&client).await;
+    assert_eq!(run_documented_queries(&client).await, 17);
     let most =
         "SELECT count(*) FROM bizra.transactions WHERE amount = 9223372036854775807 AND failure = 'InsufficientStake'";
     assert_eq!(client.query_one(most, &[]).await.unwrap().get::<_, i64>(0), 1);

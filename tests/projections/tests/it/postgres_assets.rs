@@ -36,7 +36,7 @@ fn asset(row: &Row) -> v1::Asset {
 }
 
 /// Returns the rows of a query as text, separated by spaces.
-async fn text(client: &Client, sql: &str, values: &[&(dyn ToSql + Sync)]) -> String {
+pub(crate) async fn text(client: &Client, sql: &str, values: &[&(dyn ToSql + Sync)]) -> String {
     let rows = client.query(&format!("SELECT found::text FROM ({sql}) found"), values).await.unwrap();
     rows.iter().map(|row| row.get(0)).collect::<Vec<&str>>().join(" ")
 }
@@ -98,7 +98,7 @@ async fn compare_transactions(client: &Client) {
 
 async fn compare_movements(client: &Client) {
     let kinds = "SELECT kind, count(*) FROM bizra.asset_movements GROUP BY 1 ORDER BY 1";
-    assert_eq!(text(client, kinds, &[]).await, "(Burn,2) (Clawback,2) (Mint,3) (Pay,24)");
+    assert_eq!(text(client, kinds, &[]).await, "(Burn,2) (Clawback,2) (Mint,3) (Pay,25)");
     // Accounts appear as their positions in `ACCOUNTS`, from 1.
     let rows = "SELECT action, m.kind, asset, m.amount, array_position($1, party), array_position($1, payer),
              array_position($1, m.recipient)

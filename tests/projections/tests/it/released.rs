@@ -10,7 +10,7 @@ use bizra_test_support::{HANG_TIMEOUT, Process, Progress, free_port, named, repo
 use tempfile::TempDir;
 use tokio_postgres::Client;
 
-use crate::postgres::{client, reach, watermark};
+use crate::postgres::{client, migrated, reach, watermark};
 use crate::{postgres_assets, scenario};
 
 /// Unpacks the chain of a release, and loads its dump into a new server.
@@ -47,7 +47,7 @@ async fn ledger_queries(client: &Client) -> Vec<String> {
     let sql = "SELECT format('SELECT ROW(%s)::text FROM bizra.%I ORDER BY 1',
              string_agg(quote_ident(column_name), ', ' ORDER BY ordinal_position), table_name)
          FROM information_schema.columns WHERE table_schema = 'bizra' AND table_name IN ('accounts', 'account_keys',
-             'account_transactions', 'assets', 'asset_movements', 'holdings', 'transactions', 'validators')
+             'account_transactions', 'assets', 'asset_movements', 'holdings', 'statements', 'transactions', 'validators')
          GROUP BY table_name";
     client.query(sql, &[]).await.unwrap().iter().map(|row| row.get(0)).collect()
 }
@@ -84,6 +84,9 @@ async fn a_released_projection_with_assets_keeps_its_rows_continues_and_equals_a
          (SELECT count(*) = max(height) FROM bizra.blocks))::text FROM bizra.assets WHERE asset = 1";
     assert_eq!(client.query_one(totals, &[]).await.unwrap().get::<_, &str>(0), "(100250,100250,t)");
 
+    migrated(&client).await;
+    let queries = ledger_queries(&client).await;
+    assert_eq!(queries.len(), 9);
     let continued = results(&client, &queries).await;
     let output = projection("rebuild").output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -121,6 +124,10 @@ async fn a_released_projection_keeps_its_rows_and_readers_and_then_projects_asse
     let without_gaps = client.query_one("SELECT count(*) = max(height) FROM bizra.blocks", &[]).await.unwrap();
     assert!(without_gaps.get::<_, bool>(0));
     report.batch_execute("COMMIT").await.unwrap();
+
+    migrated(&client).await;
+    let known = "SELECT changes_from_height, bizra.balance_at('', 0, bizra.height_before(now())) FROM bizra.coverage";
+    assert_eq!(postgres_assets::text(&client, known, &[]).await, "(0,0)", "a chain without assets has had no changes");
 
     // An idle chain would take a minute to reach the first epoch of version 5.
     let is_active =

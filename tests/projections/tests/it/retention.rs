@@ -14,8 +14,8 @@ use tokio_postgres::{Client, NoTls};
 const GENESIS: Digest = Digest([7; 32]);
 
 /// Writes an empty block. Callers choose heights far apart, so that each block is in a separate partition.
-async fn write_block(sink: &mut PostgresSink, height: u64) -> Result<u64, SinkError> {
-    let block = Block { height: Height(height), ..Block::genesis(GENESIS, 1) };
+pub(crate) async fn write_block(sink: &mut PostgresSink, height: u64) -> Result<u64, SinkError> {
+    let block = Block { height: Height(height), ..Block::genesis(GENESIS, height * 1_000) };
     let (hash, record) = (Digest([1; 32]), BlockRecord::default());
     let whole = WholeBlock { block, hash, view: 0, record, batches: Vec::new(), finalized_height: height };
     let rows = PostgresSink::rows("chain", std::slice::from_ref(&whole)).unwrap();
@@ -25,16 +25,24 @@ async fn write_block(sink: &mut PostgresSink, height: u64) -> Result<u64, SinkEr
 /// Returns the heights that have transactions, the number of blocks, and the lowest height at which readers can rely on
 /// transactions.
 async fn stored(client: &Client) -> (Vec<i64>, i64, i64) {
-    let heights = client.query("SELECT DISTINCT height FROM bizra.transactions ORDER BY 1", &[]).await.unwrap();
-    let moved = client.query("SELECT DISTINCT height FROM bizra.asset_movements ORDER BY 1", &[]).await.unwrap();
-    let [heights, moved] = [heights, moved].map(|rows| rows.iter().map(|row| row.get(0)).collect::<Vec<i64>>());
-    assert_eq!(moved, heights, "movements are kept as long as their transactions");
+    let heights_in = async |view: &str| -> Vec<i64> {
+        let rows = client.query(&format!("SELECT DISTINCT height FROM bizra.{view} ORDER BY 1"), &[]).await.unwrap();
+        rows.iter().map(|row| row.get(0)).collect()
+    };
+    let heights = heights_in("transactions").await;
+    for view in ["asset_movements", "movements", "changes"] {
+        assert_eq!(heights_in(view).await, heights, "{view} are kept as long as their transactions");
+    }
     let rest = "SELECT count(*), (SELECT oldest_height FROM bizra.watermark) FROM bizra.blocks";
     let rest = client.query_one(rest, &[]).await.unwrap();
     (heights, rest.get(0), rest.get(1))
 }
 
 fn store(server: &Postgres) -> Store {
+    store_keeping(server, 4 << 20)
+}
+
+pub(crate) fn store_keeping(server: &Postgres, keep_bytes: u64) -> Store {
     let genesis = Genesis {
         version: 1,
         chain_id: "chain".to_owned(),
@@ -44,7 +52,7 @@ fn store(server: &Postgres) -> Store {
         parameters: bizra_proto::parameters::Parameters::default(),
     };
     let url = format!("{}?sslmode=disable", server.url());
-    Store::new(&url, TlsFiles::default(), genesis, GENESIS, 4 << 20).unwrap()
+    Store::new(&url, TlsFiles::default(), genesis, GENESIS, keep_bytes).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -75,8 +83,12 @@ async fn the_oldest_transactions_are_dropped_after_the_watermark_moves_and_reade
         let fill = "INSERT INTO bizra_1.transactions SELECT $1, n, decode(md5(n::text), 'hex'), '', 1, 'Transfer', NULL, NULL, 1, 1,
              decode(repeat(md5(n::text), 4), 'hex'), 1, NULL FROM generate_series(1, 20000) n";
         client.execute(fill, &[&height.cast_signed()]).await.unwrap();
-        let movement = "INSERT INTO bizra_1.asset_movements VALUES ($1, 1, 0, 1, 1, 'Pay', '', '', '')";
-        client.execute(movement, &[&height.cast_signed()]).await.unwrap();
+        let rest = format!(
+            "INSERT INTO bizra_1.asset_movements VALUES ({height}, 1, 0, 1, 1, 'Pay', '', '', '');
+             INSERT INTO bizra_1.movements VALUES ({height}, 1, 0, 1, 1, 1, '', 'Pay');
+             INSERT INTO bizra_1.changes VALUES ({height}, 1, 0, 1, 'Paused', '')"
+        );
+        client.batch_execute(&rest).await.unwrap();
     }
     let all = heights.map(u64::cast_signed).to_vec();
     assert_eq!(stored(&client).await, (all.clone(), 3, 0));

@@ -99,8 +99,17 @@ fn transactions() -> Vec<(Vec<PartyAction>, &'static str)> {
             vec![pay(coin, sponsor, buyer, 1), pay(large, buyer, seller, 1), pay(coin, buyer, seller, u64::MAX)],
             "InsufficientBalance",
         ),
-        // 7 to 9: Freezing leaves the allowlist unchanged, and also applies to an empty holding.
-        (vec![freeze(buyer, true), freeze(seller, true), freeze(outsider, true)], ""),
+        // 7 to 9: Freezing leaves the allowlist unchanged, and also applies to an empty holding. Clearing the
+        // settings of an unknown holder creates no holding.
+        (
+            vec![
+                freeze(buyer, true),
+                freeze(seller, true),
+                freeze(outsider, true),
+                set_holder(sponsor, Some(false), Some(false)),
+            ],
+            "",
+        ),
         (vec![pay(coin, buyer, seller, 1), pay(euro, seller, buyer, 1)], "HolderFrozen"),
         (vec![claw_back(euro, seller, issuer, 100), burn(euro, 60), freeze(buyer, false), allow(outsider)], ""),
         // 10 and 11: Later changes replace some settings and keep the others.
@@ -119,6 +128,8 @@ fn transactions() -> Vec<(Vec<PartyAction>, &'static str)> {
             ],
             "",
         ),
+        // 12: A single payment by the sender is stored both as a transfer and as an action.
+        (vec![pay(coin, sponsor, buyer, 9)], ""),
     ]
 }
 

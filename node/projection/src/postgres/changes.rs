@@ -1,0 +1,83 @@
+//! Collects and writes the trail of changes to roles, holder settings and keys.
+
+use bizra_ledger::events::EventData;
+use bizra_transaction::{Address, AssetId, KeyList, Roles};
+use tokio_postgres::Transaction;
+
+use super::assets::{ActionPosition, bytes};
+use super::bulk::{by_partition, copy};
+use crate::sink::SinkError;
+
+/// More than the rows of any action.
+const STEPS_PER_ACTION: i16 = 8;
+
+#[derive(Debug)]
+struct ChangeRow {
+    at: ActionPosition,
+    step: i16,
+    asset: Option<AssetId>,
+    kind: &'static str,
+    party: Address,
+    account: Option<Address>,
+    keys: Option<KeyList>,
+}
+
+/// The kind of a change and the affected account, or `None` if the action left the setting alone.
+type Setting = Option<(&'static str, Option<Address>)>;
+
+fn roles<T: Into<Option<Address>>>(Roles { administrator, minter, controller }: Roles<T>) -> [Setting; 3] {
+    [("AdministratorSet", administrator), ("MinterSet", minter), ("ControllerSet", controller)]
+        .map(|(kind, account)| account.into().map(|account| (kind, Some(account))))
+}
+
+fn flag(value: Option<bool>, [on, off]: [&'static str; 2], account: Option<Address>) -> Setting {
+    value.map(|is_on| (if is_on { on } else { off }, account))
+}
+
+/// The rows of `changes` for a run of consecutive blocks.
+#[derive(Debug, Default)]
+pub(super) struct ChangeRows(Vec<ChangeRow>);
+
+impl ChangeRows {
+    /// Adds the event of an applied action.
+    pub(super) fn add(&mut self, at: ActionPosition, data: &EventData) {
+        let (asset, party, keys, settings) = match *data {
+            EventData::AssetCreated { asset, issuer, ref definition } => {
+                (Some(asset), issuer, None, [&[Some(("Created", Some(issuer)))][..], &roles(definition.roles)].concat())
+            }
+            EventData::AssetUpdated { asset, administrator, roles: new, paused } => {
+                let paused = flag(paused, ["Paused", "Resumed"], None);
+                (Some(asset), administrator, None, [&roles(new)[..], &[paused]].concat())
+            }
+            EventData::HolderUpdated { asset, controller, holder, allowed, frozen } => {
+                let allowed = flag(allowed, ["Allowed", "Disallowed"], Some(holder));
+                (Some(asset), controller, None, vec![allowed, flag(frozen, ["Frozen", "Unfrozen"], Some(holder))])
+            }
+            EventData::KeysUpdated { account, ref keys } => {
+                (None, account, Some(keys), vec![Some(("KeysSet", Some(account)))])
+            }
+            _ => return,
+        };
+        for (step, (kind, account)) in (at.action * STEPS_PER_ACTION..).zip(settings.into_iter().flatten()) {
+            self.0.push(ChangeRow { at, step, asset, kind, party, account, keys: keys.cloned() });
+        }
+    }
+
+    /// Writes the rows and returns their number.
+    pub(super) async fn write(&self, transaction: &Transaction<'_>) -> Result<u64, SinkError> {
+        let mut written = 0;
+        for (number, rows) in by_partition(&self.0, |row| row.at.height) {
+            written += copy!(
+                transaction, format!("changes_{number} (height, index, step, asset, kind, party, account, threshold, keys)"),
+                [INT8, INT4, INT2, INT8, TEXT, BYTEA, BYTEA, INT2, BYTEA_ARRAY],
+                rows, row => [
+                    row.at.height, row.at.index, row.step, row.asset.map(|asset| i64::from(asset.0)), row.kind,
+                    bytes(&row.party), row.account.as_ref().map(bytes),
+                    row.keys.as_ref().map(|list| i16::from(list.threshold())),
+                    row.keys.as_ref().map(|list| list.keys().iter().map(bytes).collect::<Vec<_>>()),
+                ]
+            );
+        }
+        Ok(written)
+    }
+}
