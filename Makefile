@@ -388,6 +388,11 @@ bench-restore: build-dist ## Restore ACCOUNTS=1000000 accounts with eight transf
 bench-links: setup ## Measure what the links of EPOCHS=308000 epochs, a year at 40 blocks per second, and of a tenth of that cost a restore
 	@BIZRA_BACKUP_EPOCHS=$(or $(EPOCHS),308000) tests/cargo-test.sh --package bizra-node-core --lib -- --nocapture backup::tests::links::ten_times
 
+.PHONY: bench-payout
+bench-payout: ROWS = 10000,100000
+bench-payout: setup ## Time payouts of ROWS=10000,100000 on one validator (PROFILE=dev builds faster)
+	@BIZRA_PAYOUT_ROWS=$(ROWS) tests/cargo-test.sh --profile $(or $(PROFILE),dist) --test node -- --nocapture payout_large::each_row
+
 .PHONY: bench-edge
 bench-edge: build-dist ## Measure the latency that full nodes and gateways add at RATE=10000 (MODE=signed checks signatures); JSON in target/bench/edge.json
 	@scripts/step.sh build-bench-edge $(BUILD_DIST) --bin bizra-bench-edge

@@ -31,6 +31,14 @@ pub enum CliError {
     /// Any other error, as a message for the user.
     #[error("{0}")]
     Failed(String),
+    /// The command has done a part of its work.
+    #[error("{message}")]
+    Partial {
+        /// The exit code, which tells a script what is left.
+        code: u8,
+        /// The same for the user.
+        message: String,
+    },
     /// SIGTERM or Ctrl-C came before the command was done.
     #[error("interrupted")]
     Interrupted,
@@ -54,14 +62,17 @@ pub fn finish(result: Result<(), CliError>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(CliError::Interrupted) => ExitCode::from(INTERRUPTED_CODE),
-        Err(CliError::Failed(message)) => {
-            // If standard error is closed, the error cannot be reported anywhere.
-            let _ = writeln!(std::io::stderr(), "error: {message}");
-            ExitCode::FAILURE
-        }
+        Err(CliError::Failed(message)) => report(&message, ExitCode::FAILURE),
+        Err(CliError::Partial { code, message }) => report(&message, code.into()),
         Err(CliError::Stopped(termination)) => stop(&termination),
         Err(CliError::TooNew(refusal)) => exit(DatabaseTooNew::REASON, &refusal.to_string(), DatabaseTooNew::CODE),
     }
+}
+
+fn report(message: &str, code: ExitCode) -> ExitCode {
+    // If standard error is closed, the error cannot be reported anywhere.
+    let _ = writeln!(std::io::stderr(), "error: {message}");
+    code
 }
 
 /// Writes a [`Termination`] where the operator finds it and returns its exit code.

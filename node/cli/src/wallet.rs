@@ -45,11 +45,16 @@ impl StoreArgs {
         Store::open(self.location(signing)?).await.map_err(|error| CliError::Failed(format!("{error} (see --store)")))
     }
 
+    /// False if opening the store would create a file.
+    pub(super) fn exists(&self, signing: &SigningArgs) -> Result<bool, CliError> {
+        let location = self.location(signing)?;
+        Ok(location.to_string_lossy().contains("://") || Path::new(&location).exists())
+    }
+
     /// Like [`Self::open`], but a mistyped path does not become a store that knows no payment.
     async fn open_existing(&self, signing: &SigningArgs) -> Result<Store, CliError> {
-        let location = self.location(signing)?;
-        if !location.to_string_lossy().contains("://") && !Path::new(&location).exists() {
-            let path = bizra_node::folder::absolute(location).display().to_string();
+        if !self.exists(signing)? {
+            let path = bizra_node::folder::absolute(self.location(signing)?).display().to_string();
             return Err(CliError::Failed(format!(
                 "the store {path} does not exist; pass the same --store as for the payment"
             )));

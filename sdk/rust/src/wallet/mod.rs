@@ -26,7 +26,7 @@ use tokio::task::JoinSet;
 pub use builder::{WalletBuilder, WalletOptions};
 pub use journal::{FileJournal, Journal, JournalEntry};
 pub use request::{Payment, Request, keyless_recipient, sponsored};
-pub use status::{Blocker, PayError, PaymentState, PaymentStatus};
+pub use status::{Blocker, PayError, PaymentState, PaymentStatus, StoredPayment};
 pub use store::{Store, StoreError};
 
 use crate::atomic::payment_action;

@@ -2,8 +2,9 @@
 
 use std::fmt;
 
-use bizra_transaction::TransactionId;
+use bizra_transaction::{AnyAction, TransactionId};
 
+use super::record::Record;
 use super::store::StoreError;
 use crate::client::Receipt;
 use crate::error::ClientError;
@@ -62,6 +63,22 @@ pub struct PaymentStatus {
     pub nonce: Option<u64>,
     /// The transactions that were signed with that nonce, oldest first.
     pub transactions: Vec<TransactionId>,
+}
+
+/// A request and its status, as they were read from a store.
+#[derive(Clone, Debug)]
+pub struct StoredPayment(pub(super) Record);
+
+impl StoredPayment {
+    /// The outcome, the nonce and the transactions.
+    pub fn status(&self) -> PaymentStatus {
+        self.0.status()
+    }
+
+    /// False if this action, including its memo, would get [`PayError::IdInUse`] under the same ID.
+    pub fn matches(&self, action: AnyAction<'_>) -> bool {
+        self.0.matches(action, None)
+    }
 }
 
 /// The state of a payment. `Applied` and `NotApplied` never change.

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex};
 use bizra_transaction::Address;
 
 use super::record::Record;
-use super::{GROUP_MAX, PaymentStatus};
+use super::{GROUP_MAX, PaymentStatus, StoredPayment};
 pub(super) use log::load_journal;
 use memory::Memory;
 use sql::Sql;
@@ -63,6 +63,20 @@ impl Store {
     pub async fn status(&self, account: Address, id: &str) -> Result<Option<PaymentStatus>, StoreError> {
         self.check_id(id)?;
         Ok(self.get(account, &[id.to_owned()]).await?.get(id).map(Record::status))
+    }
+
+    /// Like [`Self::status`], for any number of IDs. The result omits those that the store lacks.
+    pub async fn payments(
+        &self,
+        account: Address,
+        ids: &[String],
+    ) -> Result<HashMap<String, StoredPayment>, StoreError> {
+        ids.iter().try_for_each(|id| self.check_id(id))?;
+        let mut found = HashMap::new();
+        for group in ids.chunks(GROUP_MAX) {
+            found.extend(self.get(account, group).await?.into_iter().map(|(id, record)| (id, StoredPayment(record))));
+        }
+        Ok(found)
     }
 
     pub(super) fn memory(records: Vec<Record>, log: Option<log::Log>) -> Self {
