@@ -36,6 +36,7 @@ pub mod clock;
 pub mod configuration;
 pub mod connections;
 pub mod consensus;
+pub mod description;
 pub mod event_store;
 pub mod folder;
 #[cfg(test)]

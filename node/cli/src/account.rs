@@ -1,14 +1,22 @@
 //! `account`: balance and nonce of an account.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
+use bizra_client::{Address, Client, ListedHolding};
 use clap::Args;
+use futures::TryStreamExt as _;
 use serde::Serialize;
 
 use super::client::NodeArgs;
-use super::output::OutputArgs;
+use super::output::{OutputArgs, progress};
+use super::reports::values::{amount, unit_text};
+use super::review::is_interactive;
 use super::termination::CliError;
 use super::{address, owner_key};
+
+/// Anyone can send an account further assets, so their list may be long.
+const HOLDINGS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Show the balance and nonce of an account.
 #[derive(Args, Clone, Debug)]
@@ -20,8 +28,8 @@ pub struct AccountCommand {
     #[arg(long, value_name = "FILE")]
     pub key: Option<PathBuf>,
     /// Query the state at this height. Defaults to the last finalized height.
-    #[arg(long, default_value_t = 0, hide_default_value = true)]
-    pub height: u64,
+    #[arg(long)]
+    pub height: Option<u64>,
     /// The node to query.
     #[command(flatten)]
     pub node: NodeArgs,
@@ -45,7 +53,8 @@ impl AccountCommand {
             (Some(path), _) => owner_key::address(&owner_key::read(path)?),
             (None, text) => address::parse(text.as_deref().unwrap_or_default())?,
         };
-        let account = self.node.connect().await?.account_at(address, self.height).await?;
+        let client = self.node.connect().await?;
+        let account = client.account_as_of(address, self.height).await?;
         let shown = Shown {
             address: address.to_string(),
             balance: account.balance.to_string(),
@@ -54,6 +63,23 @@ impl AccountCommand {
         };
         self.output.print(&shown, |shown| {
             format!("balance {}  nonce {}  (height {})", shown.balance, shown.nonce, shown.height)
-        })
+        })?;
+        // Scripts read the output as one line.
+        if self.height.is_none() && is_interactive() && show_holdings(&client, address).await.is_err() {
+            progress("the balance is in the coin; `holdings` lists the account's other assets");
+        }
+        Ok(())
     }
+}
+
+async fn show_holdings(client: &Client, address: Address) -> Result<(), CliError> {
+    let list = async {
+        let mut holdings = client.holdings(address).await?;
+        while let Some(ListedHolding { unit, balance, frozen, .. }) = holdings.try_next().await? {
+            let note = if frozen { ", frozen" } else { "" };
+            progress(format_args!("holds {} of asset {}{note}", amount(unit, balance), unit_text(unit)));
+        }
+        Ok(())
+    };
+    tokio::time::timeout(HOLDINGS_TIMEOUT, list).await.map_err(CliError::failed)?
 }

@@ -1,16 +1,16 @@
-//! `address`, and the parsing and checking of addresses that users enter.
+//! `address`, and the parsing of addresses that users enter.
 
 use std::path::{Path, PathBuf};
+use std::str::FromStr;
 
-use bizra_client::Client;
 use bizra_node::folder;
-use bizra_transaction::Address;
+use bizra_transaction::{Address, AddressError};
 use clap::{ArgGroup, Args};
 use rustls::pki_types::SubjectPublicKeyInfoDer;
 use rustls::pki_types::pem::PemObject as _;
 use serde_json::json;
 
-use super::output::{OutputArgs, progress};
+use super::output::OutputArgs;
 use super::termination::CliError;
 use super::{files, owner_key};
 
@@ -65,17 +65,17 @@ pub(super) fn parse(text: &str) -> Result<Address, CliError> {
     text.parse().map_err(|error| CliError::Failed(format!("{text:?} is not an address: {error}")))
 }
 
-/// Warns if a recipient is probably mistyped. It is not an error, because released versions accept any 32 bytes.
-pub(super) async fn warn_about_recipient(text: Option<&str>, client: Option<&Client>) {
-    let Some((text, Ok(address))) = text.map(|text| (text, text.parse::<Address>())) else { return };
-    if !address.is_public_key() {
-        progress(format_args!("warning: no key belongs to the recipient {address}, so it can never spend the funds"));
-    } else if let Some(client) = client.filter(|_| !Address::looks_like_bech32m(text))
-        && client.account(address).await.is_ok_and(|account| (account.balance, account.nonce) == (0, 0))
-    {
-        progress(format_args!(
-            "warning: the recipient {address} has no account, and a hex address has no checksum; ask the recipient \
-             for the bizra1 form, which `bizra-node address` prints"
-        ));
+/// An address as a user entered it. A typo in the hex form gives another valid address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Entered {
+    pub(super) address: Address,
+    pub(super) is_checksummed: bool,
+}
+
+impl FromStr for Entered {
+    type Err = AddressError;
+
+    fn from_str(text: &str) -> Result<Self, AddressError> {
+        Ok(Self { address: text.parse()?, is_checksummed: Address::looks_like_bech32m(text) })
     }
 }

@@ -2,9 +2,11 @@
 
 mod shown;
 
-use bizra_transaction::{Address, AssetCode, AssetDefinition, AssetId, Instruction, Powers, Roles, SUPPLY_MAX};
+use bizra_client::Client;
+use bizra_transaction::{Amount, AssetCode, AssetDefinition, AssetId, Instruction, Powers, Roles, SUPPLY_MAX};
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
+use super::address::Entered;
 use super::submission::SubmissionArgs;
 use super::termination::CliError;
 
@@ -59,9 +61,9 @@ pub struct CreateArgs {
     /// Decimal places for display, at most 18. With 2, an amount of 250 base units is shown as 2.50.
     #[arg(long, value_name = "COUNT")]
     decimals: u8,
-    /// The highest supply, in base units.
-    #[arg(long, value_name = "AMOUNT", default_value_t = SUPPLY_MAX, value_parser = base_units)]
-    cap: u64,
+    /// The highest supply: base units, or a decimal number with the code. Defaults to 2^63 - 1 base units.
+    #[arg(long, value_name = "AMOUNT")]
+    cap: Option<Amount>,
     /// Comma-separated powers over holders. They cannot be added or removed later.
     #[arg(long, value_enum, value_delimiter = ',')]
     powers: Vec<Power>,
@@ -71,17 +73,17 @@ pub struct CreateArgs {
     submission: SubmissionArgs,
 }
 
-#[derive(Args, Clone, Debug)]
+#[derive(Args, Clone, Debug, Default)]
 struct RoleArgs {
     /// The account that reassigns roles and pauses the asset.
     #[arg(long, value_name = "ADDRESS")]
-    administrator: Option<Address>,
+    administrator: Option<Entered>,
     /// The account that mints and burns.
     #[arg(long, value_name = "ADDRESS")]
-    minter: Option<Address>,
+    minter: Option<Entered>,
     /// The account that allows and freezes holders, and claws funds back.
     #[arg(long, value_name = "ADDRESS")]
-    controller: Option<Address>,
+    controller: Option<Entered>,
 }
 
 /// The asset that a command changes.
@@ -100,9 +102,9 @@ pub struct AssetArgs {
 /// An amount of an asset.
 #[derive(Args, Clone, Debug)]
 pub struct AmountArgs {
-    /// Amount, in base units.
-    #[arg(long, value_parser = base_units)]
-    amount: u64,
+    /// Amount: base units, or a decimal number with the asset's code, as in '25.50 EUR'.
+    #[arg(long)]
+    amount: Amount,
     #[command(flatten)]
     target: AssetArgs,
 }
@@ -112,7 +114,7 @@ pub struct AmountArgs {
 pub struct CreditArgs {
     /// Address of the recipient.
     #[arg(long, value_name = "ADDRESS")]
-    to: Address,
+    to: Entered,
     #[command(flatten)]
     funds: AmountArgs,
 }
@@ -123,7 +125,7 @@ pub struct HolderArgs {
     #[command(flatten)]
     target: AssetArgs,
     /// Address of the holder.
-    holder: Address,
+    holder: Entered,
 }
 
 /// Arguments of `asset clawback`.
@@ -132,7 +134,7 @@ pub struct ClawbackArgs {
     #[command(flatten)]
     credit: CreditArgs,
     /// Address of the holder that loses the funds.
-    holder: Address,
+    holder: Entered,
 }
 
 /// Arguments of `asset roles`.
@@ -148,35 +150,69 @@ pub struct ReassignArgs {
 impl AssetCommand {
     /// Runs the command.
     pub async fn run(self) -> Result<(), CliError> {
-        let set_asset =
-            |target: AssetArgs, roles, paused| (Instruction::SetAsset { asset: target.asset, roles, paused }, target);
-        let set_holder = |HolderArgs { target, holder }, allowed, frozen| {
-            (Instruction::SetHolder { asset: target.asset, holder, allowed, frozen }, target)
-        };
-        let (instruction, target) = match self {
-            Self::Create(arguments) => return arguments.run().await,
-            Self::Show(arguments) => return arguments.run().await,
-            Self::List(arguments) => return arguments.run().await,
-            Self::Balance(arguments) => return arguments.run().await,
-            Self::Mint(CreditArgs { to, funds: AmountArgs { amount, target } }) => {
-                (Instruction::Mint { asset: target.asset, recipient: to, amount }, target)
+        match self {
+            Self::Create(arguments) => arguments.run().await,
+            Self::Show(arguments) => arguments.run().await,
+            Self::List(arguments) => arguments.run().await,
+            Self::Balance(arguments) => arguments.run().await,
+            Self::Mint(CreditArgs { to, funds }) => {
+                let (asset, amount) = funds.read().await?;
+                funds.target.perform(Instruction::Mint { asset, recipient: to.address, amount }, &[to]).await
             }
-            Self::Burn(AmountArgs { amount, target }) => (Instruction::Burn { asset: target.asset, amount }, target),
-            Self::Pause(target) => set_asset(target, Roles::all(None), Some(true)),
-            Self::Resume(target) => set_asset(target, Roles::all(None), Some(false)),
-            Self::Allow(holder) => set_holder(holder, Some(true), None),
-            Self::Disallow(holder) => set_holder(holder, Some(false), None),
-            Self::Freeze(holder) => set_holder(holder, None, Some(true)),
-            Self::Unfreeze(holder) => set_holder(holder, None, Some(false)),
-            Self::Clawback(ClawbackArgs {
-                credit: CreditArgs { to, funds: AmountArgs { amount, target } },
-                holder,
-            }) => (Instruction::Clawback { asset: target.asset, holder, recipient: to, amount }, target),
-            Self::Roles(ReassignArgs { roles: RoleArgs { administrator, minter, controller }, target }) => {
-                set_asset(target, Roles { administrator, minter, controller }, None)
+            Self::Burn(funds) => {
+                let (asset, amount) = funds.read().await?;
+                funds.target.perform(Instruction::Burn { asset, amount }, &[]).await
             }
-        };
-        target.submission.perform(&|_| instruction.clone(), &target.memo).await
+            Self::Clawback(ClawbackArgs { credit: CreditArgs { to, funds }, holder }) => {
+                let (asset, amount) = funds.read().await?;
+                let clawback = Instruction::Clawback { asset, holder: holder.address, recipient: to.address, amount };
+                funds.target.perform(clawback, &[holder, to]).await
+            }
+            Self::Pause(target) => target.set(RoleArgs::default(), Some(true)).await,
+            Self::Resume(target) => target.set(RoleArgs::default(), Some(false)).await,
+            Self::Roles(ReassignArgs { roles, target }) => target.set(roles, None).await,
+            Self::Allow(holder) => holder.set(Some(true), None).await,
+            Self::Disallow(holder) => holder.set(Some(false), None).await,
+            Self::Freeze(holder) => holder.set(None, Some(true)).await,
+            Self::Unfreeze(holder) => holder.set(None, Some(false)).await,
+        }
+    }
+}
+
+impl RoleArgs {
+    fn entered(&self) -> Vec<Entered> {
+        [self.administrator, self.minter, self.controller].into_iter().flatten().collect()
+    }
+
+    fn map<T>(&self, holder: impl Fn(Option<Entered>) -> T) -> Roles<T> {
+        let [administrator, minter, controller] = [self.administrator, self.minter, self.controller].map(holder);
+        Roles { administrator, minter, controller }
+    }
+}
+
+impl AssetArgs {
+    async fn perform(self, instruction: Instruction, entered: &[Entered]) -> Result<(), CliError> {
+        self.submission.perform(&|_| instruction.clone(), entered, &self.memo).await
+    }
+
+    async fn set(self, new: RoleArgs, paused: Option<bool>) -> Result<(), CliError> {
+        let (asset, roles) = (self.asset, new.map(|role| Some(role?.address)));
+        self.perform(Instruction::SetAsset { asset, roles, paused }, &new.entered()).await
+    }
+}
+
+impl AmountArgs {
+    /// The asset, and the amount in base units.
+    async fn read(&self) -> Result<(AssetId, u64), CliError> {
+        let AssetArgs { asset, submission, .. } = &self.target;
+        Ok((*asset, base_units(&self.amount, *asset, Some(&submission.node.node)).await?))
+    }
+}
+
+impl HolderArgs {
+    async fn set(self, allowed: Option<bool>, frozen: Option<bool>) -> Result<(), CliError> {
+        let (asset, holder) = (self.target.asset, self.holder.address);
+        self.target.perform(Instruction::SetHolder { asset, holder, allowed, frozen }, &[self.holder]).await
     }
 }
 
@@ -186,13 +222,12 @@ impl CreateArgs {
         let [allowlist, freeze, clawback, pause] =
             [Power::Allowlist, Power::Freeze, Power::Clawback, Power::Pause].map(|power| powers.contains(&power));
         let powers = Powers { allowlist, freeze, clawback, pause };
+        let cap = cap.map_or(Ok(SUPPLY_MAX), |cap| cap.base_units(code, decimals)).map_err(CliError::failed)?;
         let create = |issuer| {
-            let [administrator, minter, controller] =
-                [roles.administrator, roles.minter, roles.controller].map(|role| role.unwrap_or(issuer));
-            let roles = Roles { administrator, minter, controller };
+            let roles = roles.map(|role| role.map_or(issuer, |role| role.address));
             Instruction::CreateAsset(AssetDefinition { code, decimals, cap, powers, roles })
         };
-        submission.perform(&create, "").await
+        submission.perform(&create, &roles.entered(), "").await
     }
 }
 
@@ -201,12 +236,17 @@ pub(super) fn number(text: &str) -> Result<AssetId, &'static str> {
     text.parse().map(AssetId).map_err(|_| "expected the number that `asset list` shows, because codes are not unique")
 }
 
-/// Parses an amount.
-pub(super) fn base_units(text: &str) -> Result<u64, &'static str> {
-    text.parse().map_err(|_| "expected a whole number of base units below 2^64; with 2 decimals, write 2.50 as 250")
-}
-
-/// Names an asset for people. Any account can create an asset with any code, so a code never appears without its issuer.
-pub(super) fn title(code: AssetCode, issuer: Address) -> String {
-    format!("{code} issued by {}", issuer.to_bech32m())
+/// Converts an amount into base units. Only a decimal amount needs the node.
+pub(super) async fn base_units(amount: &Amount, id: AssetId, node: Option<&str>) -> Result<u64, CliError> {
+    match (amount, node) {
+        (Amount::BaseUnits(units), _) => Ok(*units),
+        (Amount::Decimal(_, code), _) if id == AssetId::COIN => Err(CliError::Failed(format!(
+            "an amount in {code} needs --asset with the number that `asset list` shows, because codes are not unique"
+        ))),
+        (_, None) => Err(CliError::failed("the asset's decimals are unknown offline; use base units, or add --node")),
+        (_, Some(node)) => {
+            let definition = Client::connect(node).await?.asset(id, None).await?.value.definition;
+            amount.base_units(definition.code, definition.decimals).map_err(CliError::failed)
+        }
+    }
 }

@@ -1,6 +1,7 @@
 //! Connects commands to the gRPC port of a node or gateway, given an address entered by the user.
 
 use bizra_client::{Client, ClientError};
+use bizra_transaction::AnyTransaction;
 use clap::Args;
 
 use super::output::OutputArgs;
@@ -19,6 +20,30 @@ impl NodeArgs {
     /// Connects to the node.
     pub async fn connect(&self) -> Result<Client, CliError> {
         Ok(Client::connect(&self.node).await?)
+    }
+}
+
+/// The `--node` option of a command that works offline.
+#[derive(Args, Clone, Debug)]
+pub struct OptionalNodeArgs {
+    /// gRPC address of a node, for the assets' codes and the review. Without it, the command stays offline.
+    #[arg(long, value_name = "URL")]
+    pub node: Option<String>,
+}
+
+impl OptionalNodeArgs {
+    /// Connects if a node was named. Another chain is an error, because its asset numbers mean other assets.
+    pub(super) async fn connect_for(&self, transaction: &AnyTransaction<'_>) -> Result<Option<Client>, CliError> {
+        let Some(node) = &self.node else { return Ok(None) };
+        let client = Client::connect(node).await?;
+        let chain = client.chain().await?;
+        let genesis = transaction.envelope.as_ref().map(|envelope| envelope.genesis_hash);
+        if Client::chain_id(&chain)? != transaction.terms.chain
+            || genesis.is_some() && genesis != Client::genesis_hash(&chain)
+        {
+            return Err(CliError::Failed(format!("the transaction is for another chain than {node}; check --node")));
+        }
+        Ok(Some(client))
     }
 }
 

@@ -1,94 +1,106 @@
-//! Describes a transaction for someone who is about to sign it or rely on it.
+//! Renders the description of a transaction as text or JSON.
 
-use bizra_client::action_to_json;
-use bizra_transaction::{Address, AnyAction, AnyTransaction, AssetId, Ballot, Instruction, Operation, PartyAction};
-use serde_json::{Value, json};
+use bizra_client::{Asset, Client, ClientError, action_to_json};
+use bizra_node::description::{Field, KnownAssets, Value, action_fields, assets_of, fields, title};
+use bizra_transaction::{Address, AnyAction, AnyTransaction, AssetId, PartyAction};
+use serde_json::{Value as Json, json};
+use tonic::Code;
 
-use super::asset::title;
 use super::output::OutputArgs;
 use super::termination::CliError;
 
-/// A JSON name and its value.
-pub(super) type Field = (&'static str, Value);
+/// Returns an asset, or `None` if no asset has this number.
+pub(super) async fn read_asset(client: &Client, id: AssetId) -> Result<Option<Asset>, ClientError> {
+    match client.asset(id, None).await {
+        Err(error) if error.code() == Some(Code::NotFound) => Ok(None),
+        found => Ok(Some(found?.value)),
+    }
+}
+
+/// Looks up the assets of a transaction. Amounts of those that cannot be read are described in base units.
+pub(super) async fn known_assets(client: Option<&Client>, action: &AnyAction<'_>) -> KnownAssets {
+    let mut known = KnownAssets::default();
+    let Some(client) = client else { return known };
+    for id in assets_of(action) {
+        let Ok(asset) = read_asset(client, id).await else { break };
+        known.0.extend(asset.map(|asset| (id, asset)));
+    }
+    known
+}
 
 /// Prints the fields of a transaction, and then `more`.
-pub(super) fn print(transaction: &AnyTransaction<'_>, more: Vec<Field>, output: OutputArgs) -> Result<(), CliError> {
-    let fields: Vec<Field> = fields(transaction).into_iter().chain(more).collect();
-    let document: serde_json::Map<_, _> =
-        fields.iter().map(|(name, value)| ((*name).to_owned(), value.clone())).collect();
-    output.print(&document, |_| {
-        let lines = fields.iter().flat_map(|(name, value)| match &transaction.action {
-            AnyAction::Atomic { actions, .. } if *name == "actions" => {
-                actions.iter().enumerate().flat_map(action_lines).collect()
-            }
-            _ => lines(name, value),
-        });
-        lines.collect::<Vec<_>>().join("\n")
-    })
+pub(super) fn print(
+    transaction: &AnyTransaction<'_>,
+    assets: &KnownAssets,
+    more: Vec<(&'static str, Json)>,
+    output: OutputArgs,
+) -> Result<(), CliError> {
+    let mut fields = fields(transaction);
+    fields.extend(more.into_iter().map(|(name, value)| (name, Value::Plain(value))));
+    output.print(&document(&fields, assets), |_| text(&fields, assets))
+}
+
+/// The JSON form, in which amounts are in base units.
+pub(super) fn document(fields: &[Field], assets: &KnownAssets) -> Json {
+    let mut document: Json = fields.iter().map(|(name, value)| (*name, to_json(value))).collect();
+    if !assets.0.is_empty() {
+        let unit = |(id, Asset { issuer, definition, .. }): (&AssetId, &Asset)| {
+            let (code, issuer) = (definition.code.as_str(), issuer.to_bech32m());
+            json!({"asset": id.0, "code": code, "decimals": definition.decimals, "issuer": issuer})
+        };
+        document["assets"] = assets.0.iter().map(unit).collect();
+    }
+    document
+}
+
+fn to_json(value: &Value) -> Json {
+    match value {
+        Value::Account(address) => json!(address.to_bech32m()),
+        Value::Keys(keys) => keys.iter().map(Address::to_bech32m).collect(),
+        Value::Asset(id) => json!(id.0),
+        Value::Amount(_, units) => json!(units.to_string()),
+        Value::Cap(definition) => json!(definition.cap.to_string()),
+        Value::Actions(actions) => actions.iter().map(action_to_json).collect(),
+        Value::Plain(value) => value.clone(),
+    }
+}
+
+/// The text form. Scripts compare its `amount` and `asset` lines, so their meaning follows on a line of its own.
+pub(super) fn text(fields: &[Field], assets: &KnownAssets) -> String {
+    fields.iter().flat_map(|field| field_lines(field, assets)).collect::<Vec<_>>().join("\n")
+}
+
+fn field_lines((name, value): &Field, assets: &KnownAssets) -> Vec<String> {
+    let meaning = match value {
+        Value::Actions(actions) => {
+            return actions
+                .iter()
+                .enumerate()
+                .flat_map(|(index, action)| action_lines(index, action, assets))
+                .collect();
+        }
+        Value::Asset(AssetId::COIN) => return lines(name, &json!("0 (the coin)")),
+        Value::Asset(id) => assets.0.get(id).map(|asset| title(asset.definition.code, asset.issuer)),
+        Value::Amount(id, units) => Some(assets.amount(*id, *units)),
+        Value::Cap(definition) => Some(definition.format(definition.cap)),
+        Value::Account(_) | Value::Keys(_) | Value::Plain(_) => None,
+    };
+    lines(name, &to_json(value)).into_iter().chain(meaning.map(|meaning| format!("{:>13} {meaning}", '='))).collect()
+}
+
+fn action_lines(index: usize, action: &PartyAction, assets: &KnownAssets) -> Vec<String> {
+    let heading = format!("action {index:<7}{} by {}", action.instruction.name(), action.party.to_bech32m());
+    let details = action_fields(action).into_iter().flat_map(|field| field_lines(&field, assets));
+    std::iter::once(heading).chain(details.map(|line| format!("  {line}"))).collect()
 }
 
 /// Formats a field, with one line for each element of a list.
-fn lines(name: &str, value: &Value) -> Vec<String> {
+fn lines(name: &str, value: &Json) -> Vec<String> {
     match value {
-        Value::Null => Vec::new(),
-        Value::Array(values) => values.iter().flat_map(|value| lines(name, value)).collect(),
+        Json::Null => Vec::new(),
+        Json::Array(values) => values.iter().flat_map(|value| lines(name, value)).collect(),
         // A memo could otherwise imitate other lines or control the terminal.
-        Value::String(text) => vec![format!("{name:<14}{}", text.escape_debug())],
+        Json::String(text) => vec![format!("{name:<14}{}", text.escape_debug())],
         _ => vec![format!("{name:<14}{value}")],
     }
-}
-
-/// Formats every field of the action's JSON form, so that the text cannot omit one.
-fn action_lines((index, action): (usize, &PartyAction)) -> Vec<String> {
-    let mut document = action_to_json(action);
-    match action.instruction {
-        Instruction::CreateAsset(definition) => document["code"] = json!(title(definition.code, action.party)),
-        Instruction::Pay { asset: AssetId::COIN, .. } => document["asset"] = json!("0 (the coin)"),
-        _ => {}
-    }
-    let heading = format!("action {index:<7}{} by {}", action.instruction.name(), action.party.to_bech32m());
-    let fields = document.as_object().into_iter().flatten().filter(|(name, _)| *name != "kind" && *name != "party");
-    let flat = fields.flat_map(|field| field.1.as_object().map_or(vec![field], |inner| inner.iter().collect()));
-    let details = flat.flat_map(|(name, value)| lines(name, value)).map(|line| format!("  {line}"));
-    std::iter::once(heading).chain(details).collect()
-}
-
-fn fields(AnyTransaction { sender, terms, action, envelope, .. }: &AnyTransaction<'_>) -> Vec<Field> {
-    let text = |value: &dyn ToString| json!(value.to_string());
-    let mut fields =
-        vec![("kind", json!(action.name())), ("chainId", text(&terms.chain)), ("sender", json!(sender.to_bech32m()))];
-    fields.extend(match action {
-        AnyAction::Transfer { recipient, amount, .. } => {
-            vec![("recipient", json!(recipient.to_bech32m())), ("amount", text(amount))]
-        }
-        AnyAction::Atomic { actions, .. } => vec![("actions", actions.iter().map(action_to_json).collect())],
-        AnyAction::Operation(operation) => match &**operation {
-            Operation::ReserveStake { amount } | Operation::ReleaseStake { amount } => vec![("amount", text(amount))],
-            Operation::RegisterValidator { name } => vec![("nodeName", json!(name))],
-            Operation::DeregisterValidator | Operation::DeactivateValidator => Vec::new(),
-            Operation::ActivateValidator(proof) | Operation::RotateConsensusKey(proof) => {
-                vec![("consensusKey", json!(hex::encode(proof.public_key)))]
-            }
-            Operation::ReportEquivocation(report) => vec![("consensusKey", json!(hex::encode(report.public_key)))],
-            Operation::UpdateParameters(parameters) => vec![("parameters", json!(parameters))],
-        },
-        AnyAction::Ballot(Ballot::ApproveValidator { owner, power_max }) => {
-            vec![("owner", json!(owner.to_bech32m())), ("powerMax", text(power_max))]
-        }
-        AnyAction::Ballot(Ballot::UpdatePolicy(policy)) => vec![("policy", json!(policy))],
-    });
-    if let AnyAction::Transfer { memo, .. } | AnyAction::Atomic { memo, .. } = action {
-        fields.push(("memo", json!((!memo.is_empty()).then(|| hex::encode(memo)))));
-        fields.push(("memoText", json!(bizra_node::memo::text(memo))));
-    }
-    fields.extend([
-        ("fee", text(&terms.fee)),
-        ("nonce", json!(terms.nonce)),
-        ("expiryHeight", json!(terms.expiry_height)),
-    ]);
-    if let Some(envelope) = envelope {
-        fields.push(("genesisHash", text(&envelope.genesis_hash)));
-        fields.push(("signers", envelope.signers.iter().map(Address::to_bech32m).collect()));
-    }
-    fields
 }

@@ -8,13 +8,14 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bizra_proto::text;
-use bizra_transaction::{Address, UnsignedTransaction, WrongSignature};
+use bizra_transaction::{Address, AnyTransaction, TransactionId, UnsignedTransaction, WrongSignature};
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::client::NodeArgs;
+use super::client::{NodeArgs, OptionalNodeArgs};
 use super::output::OutputArgs;
 use super::preparation::Preparation;
+use super::review::{Draft, ReviewArgs};
 use super::termination::CliError;
 use super::terms::TermsArgs;
 use super::transaction::{print_signed, read_signed};
@@ -54,6 +55,9 @@ pub struct PrepareArgs {
 pub struct ShowArgs {
     /// A prepared or signed transaction.
     pub file: PathBuf,
+    /// The node to query.
+    #[command(flatten)]
+    pub node: OptionalNodeArgs,
     /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
@@ -70,6 +74,9 @@ pub struct AttachArgs {
     /// Sign with this key file. May be repeated, and combined with --signature.
     #[arg(long, value_name = "FILE")]
     pub key: Vec<PathBuf>,
+    /// The review before signing.
+    #[command(flatten)]
+    pub review: ReviewArgs,
     /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
@@ -78,10 +85,9 @@ pub struct AttachArgs {
 impl PrepareArgs {
     pub(super) async fn run(self) -> Result<(), CliError> {
         let account = address::parse(&self.from)?;
-        let (action, client) = (self.transfer.action(account)?, self.node.connect().await?);
-        address::warn_about_recipient(self.transfer.to.as_deref(), Some(&client)).await;
-        Preparation { account, action, terms: &self.terms, signers: &self.signer }
-            .write(&client, &self.out, self.output)
+        let content = self.transfer.content(account, self.transfer.units(Some(&self.node.node)).await?)?;
+        Preparation { account, content, capacity: None, terms: &self.terms, signers: &self.signer }
+            .write(&self.node.connect().await?, &self.out, self.output)
             .await
     }
 }
@@ -112,29 +118,48 @@ fn sign_with(unsigned: &UnsignedTransaction, path: &Path) -> Result<[u8; 64], Cl
 }
 
 /// Prints one co-signer's signature of a prepared file.
-pub(super) fn print_signature(file: &Path, keys: &[PathBuf], output: OutputArgs) -> Result<(), CliError> {
+pub(super) async fn print_signature(
+    file: &Path,
+    keys: &[PathBuf],
+    review: &ReviewArgs,
+    output: OutputArgs,
+) -> Result<(), CliError> {
     let [key] = keys else {
         return Err(CliError::failed("a signature has one key; run the command once for each --key"));
     };
-    let signature = hex::encode(sign_with(&require_prepared(file)?, key)?);
+    let unsigned = require_prepared(file)?;
+    review.confirm(&unsigned, &[]).await?;
+    let signature = hex::encode(sign_with(&unsigned, key)?);
     output.print(&json!({"signature": signature}), |_| signature)
 }
 
 impl ShowArgs {
-    pub(super) fn run(self) -> Result<(), CliError> {
-        if let Some(unsigned) = read_prepared(&self.file)? {
-            return description::print(&unsigned.decode().map_err(CliError::failed)?, Vec::new(), self.output);
+    pub(super) async fn run(self) -> Result<(), CliError> {
+        let (prepared, signed);
+        let (transaction, id) = if let Some(unsigned) = read_prepared(&self.file)? {
+            prepared = unsigned;
+            (prepared.decode().map_err(CliError::failed)?, None)
+        } else {
+            signed = read_signed(&self.file)?;
+            (AnyTransaction::decode_any(&signed).map_err(CliError::failed)?, Some(TransactionId::of(&signed)))
+        };
+        let client = self.node.connect_for(&transaction).await?;
+        let assets = description::known_assets(client.as_ref(), &transaction.action).await;
+        let more = id.iter().map(|id| ("id", json!(id.to_string()))).collect();
+        description::print(&transaction, &assets, more, self.output)?;
+        if id.is_none() {
+            Draft::of(&transaction, &[]).warn(client.as_ref()).await;
         }
-        let bytes = read_signed(&self.file)?;
-        let transaction = bizra_transaction::AnyTransaction::decode_any(&bytes).map_err(CliError::failed)?;
-        let id = ("id", json!(bizra_transaction::TransactionId::of(&bytes).to_string()));
-        description::print(&transaction, vec![id], self.output)
+        Ok(())
     }
 }
 
 impl AttachArgs {
-    pub(super) fn run(self) -> Result<(), CliError> {
+    pub(super) async fn run(self) -> Result<(), CliError> {
         let unsigned = require_prepared(&self.file)?;
+        if !self.key.is_empty() {
+            self.review.confirm(&unsigned, &[]).await?;
+        }
         let read = self.signature.iter().map(|file| read_signature(file));
         let signatures: Vec<_> =
             read.chain(self.key.iter().map(|key| sign_with(&unsigned, key))).collect::<Result<_, _>>()?;

@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::Serialize;
 
-use super::output::OutputArgs;
+use super::output::{OutputArgs, progress};
 use super::owner_key;
+use super::review::is_interactive;
 use super::termination::CliError;
 
 /// Generate an account key and print the account's address.
@@ -33,6 +34,11 @@ impl KeygenCommand {
     pub async fn run(self) -> Result<(), CliError> {
         let address = owner_key::address(&owner_key::create(&self.out)?);
         let made = Created { address: address.to_string(), bech32m: address.to_bech32m(), file: self.out };
-        self.output.print(&made, |made| made.address.clone())
+        self.output.print(&made, |made| made.address.clone())?;
+        // Scripts expect the hex form on standard output.
+        if is_interactive() {
+            progress(format_args!("Share the address in this form, whose checksum detects typos:\n{}", made.bech32m));
+        }
+        Ok(())
     }
 }

@@ -47,7 +47,7 @@ impl KeysCommand {
             Self::Show(arguments) => arguments.run().await,
             Self::Set(SetArgs { keys, threshold, submission }) => {
                 let keys = KeyList::new(threshold, keys).map_err(CliError::failed)?;
-                submission.perform(&|_| Instruction::SetKeys(keys.clone()), "").await
+                submission.perform(&|_| Instruction::SetKeys(keys.clone()), &[], "").await
             }
         }
     }

@@ -8,6 +8,7 @@ pub mod backup;
 pub mod blocks;
 mod client;
 pub mod completions;
+mod csv_output;
 mod description;
 pub mod devnet;
 pub mod events;
@@ -25,12 +26,15 @@ mod mounts;
 pub mod offline;
 pub mod output;
 mod owner_key;
+pub mod payout;
 mod preparation;
 pub mod proof;
 mod receipt;
 pub mod recover;
 pub mod replay;
+pub mod reports;
 pub mod reset;
+pub mod review;
 pub mod run;
 pub mod signals;
 mod signed;
@@ -114,6 +118,10 @@ Examples:
   bizra-node asset create EUR --decimals 2 --powers freeze,pause --key issuer.key
   bizra-node asset mint 1 --to ADDRESS --amount 10000 --key issuer.key
   bizra-node tx send --asset 1 --to ADDRESS --amount 250 --key holder.key";
+
+const STATEMENT_EXAMPLES: &str = "\
+Examples:
+  bizra-node statement ADDRESS --asset 1 --from 2027-01-01 --to 2027-01-31 --output csv > january.csv";
 
 const KEYS_EXAMPLES: &str = "\
 Examples:
@@ -210,6 +218,17 @@ pub enum Command {
     /// Create, manage or show issued assets.
     #[command(subcommand, after_help = ASSET_EXAMPLES)]
     Asset(Box<asset::AssetCommand>),
+    /// Pay the rows of a CSV file, each exactly once.
+    Payout(Box<payout::PayoutCommand>),
+    /// Show an account's balances and movements in a period.
+    #[command(after_help = STATEMENT_EXAMPLES)]
+    Statement(reports::StatementCommand),
+    /// List the issued assets that an account holds.
+    Holdings(reports::HoldingsCommand),
+    /// List the holders of an asset.
+    Holders(reports::HoldersCommand),
+    /// List changes to roles, allowlists, freezes and keys.
+    Changes(reports::ChangesCommand),
     /// List finalized blocks.
     Blocks(blocks::BlocksCommand),
     /// Print or follow the events of finalized blocks.
@@ -264,6 +283,11 @@ impl Command {
             Self::Account(command) => command.run().await,
             Self::Keys(command) => command.run().await,
             Self::Asset(command) => command.run().await,
+            Self::Payout(command) => command.run().await,
+            Self::Statement(command) => command.run().await,
+            Self::Holdings(command) => command.run().await,
+            Self::Holders(command) => command.run().await,
+            Self::Changes(command) => command.run().await,
             Self::Blocks(command) => command.run().await,
             Self::Events(command) => command.run().await,
             Self::Stake(command) => command.run().await,

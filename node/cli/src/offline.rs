@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use bizra_client::{OfflineReceipt, Validators, VerifiedReceipt};
+use bizra_node::description::KnownAssets;
 use bizra_node::folder;
 use bizra_transaction::AnyTransaction;
 use clap::Args;
@@ -139,6 +140,7 @@ impl OfflineArgs {
         ];
         description::print(
             &AnyTransaction::decode_any(&receipt.transaction).map_err(CliError::failed)?,
+            &KnownAssets::default(),
             outcome,
             output,
         )?;

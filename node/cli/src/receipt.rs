@@ -7,9 +7,10 @@ use bizra_transaction::{AnyAction, AnyTransaction, Instruction, PartyAction, Tra
 use serde::Serialize;
 use serde_json::Value;
 
-use super::asset::title;
-use super::output::{OutputArgs, progress};
+use super::description;
+use super::output::{OutputArgs, OutputFormat, progress};
 use super::termination::CliError;
+use bizra_node::description::{fields, title};
 use bizra_node::state::Failure;
 
 /// The longest wait for the events that have the numbers of new assets.
@@ -43,6 +44,11 @@ pub(super) struct Receipt {
     /// Their codes and issuers.
     #[serde(skip)]
     titles: Vec<String>,
+    /// What the transaction does, as `tx show` prints it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    description: Option<Value>,
+    #[serde(skip)]
+    description_text: Option<String>,
 }
 
 impl Receipt {
@@ -75,7 +81,21 @@ impl Receipt {
             actions: actions.iter().map(action_to_json).collect(),
             created_assets: created_assets(client, id, height, titles.len()).await,
             titles,
+            ..Self::default()
         }
+    }
+
+    /// Like [`Self::finalized`], with a description unless the node has pruned the transaction.
+    pub(super) async fn described(receipt: bizra_client::Receipt, client: &Client) -> Self {
+        let bytes = receipt.transaction.clone();
+        let mut shown = Self::finalized(receipt, client).await;
+        if let Ok(transaction) = AnyTransaction::decode_any(&bytes) {
+            let assets = description::known_assets(Some(client), &transaction.action).await;
+            let fields = fields(&transaction);
+            shown.description = Some(description::document(&fields, &assets));
+            shown.description_text = Some(description::text(&fields, &assets));
+        }
+        shown
     }
 
     /// The failure, with the index and the kind of the failing action.
@@ -100,6 +120,10 @@ impl Receipt {
     /// Prints the receipt. Returns an error if the transaction failed.
     pub(super) fn print(self, output: OutputArgs) -> Result<(), CliError> {
         output.print(&self, Self::text)?;
+        // Scripts read standard output as one line.
+        if let Some(text) = self.description_text.as_ref().filter(|_| output.output == OutputFormat::Text) {
+            progress(text);
+        }
         let Some(cause) = self.cause() else { return Ok(()) };
         let remedy = self.failure.as_deref().and_then(remedy).map(|remedy| format!("; {remedy}")).unwrap_or_default();
         Err(CliError::Failed(format!("the transaction failed: {cause}{remedy}")))
@@ -128,19 +152,25 @@ async fn created_assets(client: &Client, id: TransactionId, height: u64, count: 
     assets
 }
 
-fn remedy(reason: &str) -> Option<&'static str> {
+pub(super) fn remedy(reason: &str) -> Option<&'static str> {
     Some(match Failure::ALL.into_iter().find(|failure| failure.reason() == reason)? {
         Failure::PartyUnauthorized => "sign with enough of the party's keys, which `keys show` lists",
         Failure::UnknownAsset => "use a number that `asset list` shows",
-        Failure::RoleRequired => "act as the account that has the role in `asset show`",
+        Failure::RoleRequired => {
+            "act as the account that has the role in `asset show`; a chain can also limit asset creation to validators' owners"
+        }
         Failure::PowerDisabled => "the asset was created without this power, and cannot gain it",
         Failure::AssetPaused => "the asset's administrator must run `asset resume` first",
         Failure::HolderFrozen => "the asset's controller must unfreeze the payer or the recipient first",
         Failure::HolderNotAllowed => "the asset's controller must allow both the payer and the recipient first",
+        Failure::AccountLimitReached => {
+            "the ledger is full, apart from its reserves; the owners can vote for a higher limit"
+        }
+        Failure::NotAValidator => "vote with the key of an owner that `validator set` lists",
         Failure::CapExceeded => "mint less; `asset show` has the supply and the cap",
         Failure::NewKeyUnsigned => "sign with every added key too",
         Failure::EntryChargeUnpaid => {
-            "fund the sender with the coin, which pays for new holdings, assets and key lists"
+            "fund the sender with the coin, which pays for new accounts, holdings, assets and key lists"
         }
         _ => return None,
     })

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use bizra_client::{Client, Signer, SignerError, SigningContext, Wallet, WalletBuilder, WalletOptions};
-use bizra_transaction::{Address, AnyAction, Instruction, KeyList};
+use bizra_client::{Client, ClientError, Signer, Wallet, WalletBuilder, WalletOptions};
+use bizra_transaction::{Address, AnyAction, Instruction, KeyList, UnsignedTransaction};
 use bytes::Bytes;
 use clap::Args;
 use tonic::Code;
@@ -69,9 +69,12 @@ impl Keyring {
         Ok(builder.min_height(self.noted_height()).trust_agreement())
     }
 
-    pub(super) fn sign(&self, context: &SigningContext, action: &AnyAction<'_>) -> Result<Bytes, SignerError> {
-        let (signers, keys): (Vec<_>, Vec<_>) = self.keys.iter().map(|(signer, owner)| (*signer, &owner.key)).unzip();
-        Ok(context.prepare(self.sender, &signers, action)?.sign_all(&keys)?)
+    pub(super) fn signers(&self) -> Vec<Address> {
+        self.keys.keys().copied().collect()
+    }
+
+    pub(super) fn sign(&self, unsigned: &UnsignedTransaction) -> Result<Bytes, CliError> {
+        unsigned.sign_all(&self.keys.values().map(|owner| &owner.key).collect::<Vec<_>>()).map_err(CliError::failed)
     }
 
     /// Locks the files in the order of their keys, so that two commands cannot wait for each other.
@@ -91,6 +94,14 @@ impl Keyring {
     }
 }
 
+pub(super) async fn current_keys(client: &Client, account: Address) -> Result<KeyList, ClientError> {
+    match client.keys(account, None).await {
+        // The node is older than account keys.
+        Err(error) if error.code() == Some(Code::Unimplemented) => Ok(KeyList::initial(account)),
+        found => Ok(found?.value),
+    }
+}
+
 /// Returns the keys that will sign a prepared transaction: those in `named`, or else the only possible ones. The list is
 /// part of the signed bytes, so a mistake would otherwise appear only after all signatures were collected.
 pub(super) async fn choose_signers(
@@ -100,14 +111,10 @@ pub(super) async fn choose_signers(
     action: &AnyAction<'_>,
     named: &[Address],
 ) -> Result<Vec<Address>, CliError> {
-    let actions = if let AnyAction::Atomic { actions, .. } = action { &actions[..] } else { &[] };
+    let actions = bizra_node::description::actions(action);
     let mut signers: BTreeSet<_> = named.iter().copied().collect();
     for party in actions.iter().map(|action| action.party).chain([sender]).collect::<BTreeSet<_>>() {
-        let current = match client.keys(party, None).await {
-            // The node is older than account keys.
-            Err(error) if error.code() == Some(Code::Unimplemented) => KeyList::initial(party),
-            found => found?.value,
-        };
+        let current = current_keys(client, party).await?;
         let (account, threshold, count) = (party.to_bech32m(), current.threshold(), current.keys().len());
         let need = format!("{account} needs {threshold} of the {count} keys that `keys show` lists");
         if named.is_empty() && usize::from(threshold) < count {

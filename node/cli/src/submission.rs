@@ -8,19 +8,21 @@ use std::time::Duration;
 
 use bizra_client::{Blocker, Client, PayError, PaymentState, PaymentStatus, Request, sponsored};
 use bizra_ledger::retry::Response;
+use bizra_proto::capacity::Capacity;
 use bizra_transaction::{Address, AnyAction, Instruction};
 use clap::Args;
 
-use super::address;
+use super::address::{self, Entered};
 use super::client::NodeArgs;
 use super::output::OutputArgs;
 use super::preparation::Preparation;
 use super::receipt::Receipt;
+use super::review::{ConfirmArgs, Draft};
 use super::signed::{Signed, key_advice, retry_advice};
 use super::signing::{Keyring, SigningArgs};
 use super::termination::CliError;
 use super::terms::{EXPIRY_BLOCKS, TermsArgs};
-use super::transfer::check_recipients;
+use super::transfer::Content;
 use super::wallet::StoreArgs;
 
 /// Default wait for finality. Finality takes about 50 ms, or seconds while a leader is down.
@@ -53,6 +55,12 @@ pub struct SubmissionArgs {
     /// Public key that will sign the prepared file. Repeat it for every signer. Needed if an account has spare keys.
     #[arg(long, value_name = "PUBLIC_KEY", requires = "prepare", conflicts_with_all = ["key", "wait"])]
     pub signer: Vec<Address>,
+    /// The capacity that a policy vote includes.
+    #[arg(skip)]
+    pub capacity: Option<Capacity>,
+    /// Whether to ask before signing.
+    #[command(flatten)]
+    pub confirm: ConfirmArgs,
     /// The node to submit to.
     #[command(flatten)]
     pub node: NodeArgs,
@@ -64,49 +72,63 @@ pub struct SubmissionArgs {
 impl SubmissionArgs {
     /// Signs and submits a transaction, and prints the result.
     pub(super) async fn submit(self, action: &AnyAction<'_>) -> Result<(), CliError> {
-        self.submit_with(&|_| Ok(action.clone()), None).await
+        self.submit_with(&|_| Content::new(action.clone(), Vec::new())).await
     }
 
     /// Submits one action, which `instruction` builds for the sender.
     pub(super) async fn perform(
         self,
         instruction: &(dyn Fn(Address) -> Instruction + Sync),
+        entered: &[Entered],
         memo: &str,
     ) -> Result<(), CliError> {
         let action =
             |sender| AnyAction::Atomic { actions: vec![instruction(sender).by(sender)], memo: memo.as_bytes() };
-        self.submit_with(&|sender| check_recipients(action(sender)), None).await
+        self.submit_with(&|sender| Content::new(action(sender), entered.to_vec())).await
     }
 
-    /// Submits the action that `build` returns for the sender. Warns first if `recipient` looks mistyped.
+    /// Reviews and submits the content that `build` returns for the acting account.
     pub(super) async fn submit_with<'a>(
         self,
-        build: &(dyn Fn(Address) -> Result<AnyAction<'a>, CliError> + Sync),
-        recipient: Option<&str>,
+        build: &(dyn Fn(Address) -> Result<Content<'a>, CliError> + Sync),
     ) -> Result<(), CliError> {
-        let connect = async {
-            let client = self.node.connect().await?;
-            address::warn_about_recipient(recipient, Some(&client)).await;
-            Ok::<_, CliError>(client)
-        };
         if let Some((file, account)) = self.prepare.as_ref().zip(self.signing.from.as_ref()) {
             let account = address::parse(account)?;
-            let preparation =
-                Preparation { account, action: build(account)?, terms: &self.terms, signers: &self.signer };
-            return preparation.write(&connect.await?, file, self.output).await;
+            let preparation = Preparation {
+                account,
+                content: build(account)?,
+                capacity: self.capacity,
+                terms: &self.terms,
+                signers: &self.signer,
+            };
+            return preparation.write(&self.node.connect().await?, file, self.output).await;
         }
         let keys = self.signing.open(self.terms.sponsor.as_deref())?;
-        let action = sponsored(build(keys.account)?, keys.account, keys.sender).map_err(CliError::failed)?;
-        let client = connect.await?;
+        let Content { action, entered } = build(keys.account)?;
+        let action = sponsored(action, keys.account, keys.sender).map_err(CliError::failed)?;
+        let client = self.node.connect().await?;
+        let draft = Draft {
+            sender: keys.sender,
+            action: &action,
+            capacity: self.capacity,
+            signers: keys.signers(),
+            fee: self.terms.fee,
+            entered: &entered,
+        };
+        // With an ID, the review waits until the store has shown that the transaction is new.
+        if self.id.is_none() {
+            draft.confirm(Some(&client), self.confirm).await?;
+        }
         let receipt = if let Some(nonce) = self.terms.nonce {
             let context = self.terms.context(&client, keys.sender, &action, EXPIRY_BLOCKS).await?;
-            let bytes = keys.sign(&context, &action).map_err(CliError::failed)?;
+            let unsigned = context.prepare(keys.sender, &draft.signers, &action).map_err(CliError::failed)?;
+            let bytes = keys.sign(&unsigned.with_capacity(self.capacity).map_err(CliError::failed)?)?;
             let signed = Signed { bytes, resend: format!("use `--nonce {nonce}`") };
             let receipt = signed.submit(&client, self.wait.map(Duration::from_secs), self.output).await?;
             let Some(receipt) = receipt else { return Ok(()) };
             receipt
         } else {
-            self.execute(&client, &keys, action.clone()).await?
+            self.execute(&client, &keys, &draft).await?
         };
         keys.note_height(receipt.height);
         // Without `--wait`, scripts expect `Admitted` as the only success status of the kinds of format 1.
@@ -123,7 +145,7 @@ impl SubmissionArgs {
         &self,
         client: &Client,
         keys: &Keyring,
-        action: AnyAction<'_>,
+        draft: &Draft<'_>,
     ) -> Result<bizra_client::Receipt, CliError> {
         keys.lock().await?;
         let builder = keys.wallet(client.clone())?.expiry_blocks(self.terms.expiry_blocks.unwrap_or(EXPIRY_BLOCKS));
@@ -136,8 +158,11 @@ impl SubmissionArgs {
             Some(id) => id.clone(),
             None => format!("command-{:016x}", getrandom::u64().map_err(CliError::failed)?),
         };
-        let mut request = Request::from(action);
-        (request.id, request.fee) = (Some(id.clone()), self.terms.fee);
+        if self.id.is_some() && wallet.status(&id).await.map_err(CliError::failed)?.is_none() {
+            draft.confirm(Some(client), self.confirm).await?;
+        }
+        let mut request = Request::from(draft.action.clone());
+        (request.id, request.fee, request.capacity) = (Some(id.clone()), self.terms.fee, self.capacity);
         request.timeout = Some(self.wait.map_or(FINALITY_TIMEOUT, Duration::from_secs).max(SUBMISSION_TIME));
         let result = wallet.execute(request).await;
         wallet.close().await;

@@ -11,15 +11,16 @@ use serde::{Deserialize, Serialize};
 
 use super::client::NodeArgs;
 use super::external::{AttachArgs, PrepareArgs, ShowArgs, print_signature};
+use super::files;
 use super::output::OutputArgs;
 use super::receipt::Receipt;
+use super::review::ReviewArgs;
 use super::signed::Signed;
 use super::signing::SigningArgs;
 use super::submission::SubmissionArgs;
 use super::termination::CliError;
-use super::transfer::TransferArgs;
+use super::transfer::{Content, TransferArgs};
 use super::wallet::{CancelArgs, StatusArgs};
-use super::{address, files};
 use bizra_node::configuration::LoadedGenesis;
 use bizra_node::folder;
 use bizra_node::hexadecimal;
@@ -42,13 +43,13 @@ pub enum TransactionAction {
     Sign(SignArgs),
     /// Write the bytes to sign for co-signers, or for a key in an HSM, a KMS or an offline machine.
     Prepare(PrepareArgs),
-    /// Show what a prepared or signed transaction does, without a node.
+    /// Show what a prepared or signed transaction does.
     Show(ShowArgs),
     /// Check the signatures of a prepared transaction, and print the signed transaction as `tx sign` does.
     Attach(AttachArgs),
     /// Submit a signed transaction and wait for its receipt. Repeating this command never pays twice.
     Submit(SubmitArgs),
-    /// Show a finalized transaction.
+    /// Show the outcome of a finalized transaction, and describe it on standard error.
     Get(GetArgs),
     /// Show what the store knows about an ID, without a node.
     Status(StatusArgs),
@@ -85,6 +86,9 @@ pub struct SignArgs {
     /// The sender and its keys.
     #[command(flatten)]
     pub signing: SigningArgs,
+    /// The review before signing.
+    #[command(flatten)]
+    pub review: ReviewArgs,
     /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
@@ -146,8 +150,8 @@ impl TransactionCommand {
             TransactionAction::Send(SendArgs { transfer, submission }) => transfer.submit(submission).await,
             TransactionAction::Sign(arguments) => arguments.run().await,
             TransactionAction::Prepare(arguments) => arguments.run().await,
-            TransactionAction::Show(arguments) => arguments.run(),
-            TransactionAction::Attach(arguments) => arguments.run(),
+            TransactionAction::Show(arguments) => arguments.run().await,
+            TransactionAction::Attach(arguments) => arguments.run().await,
             TransactionAction::Submit(arguments) => arguments.run().await,
             TransactionAction::Status(arguments) => arguments.run().await,
             TransactionAction::Cancel(arguments) => arguments.run().await,
@@ -159,7 +163,7 @@ impl TransactionCommand {
 impl SignArgs {
     async fn run(self) -> Result<(), CliError> {
         let Some((nonce, expiry_height)) = self.nonce.zip(self.expiry_height) else {
-            return print_signature(&self.file.unwrap_or_default(), &self.signing.key, self.output);
+            return print_signature(&self.file.unwrap_or_default(), &self.signing.key, &self.review, self.output).await;
         };
         let (name, genesis_hash) =
             match self.genesis.as_deref().map(LoadedGenesis::load).transpose().map_err(CliError::failed)? {
@@ -169,12 +173,14 @@ impl SignArgs {
         let chain = ChainId::new(&name).ok_or_else(|| CliError::Failed(format!("{name:?} is not a valid chain ID")))?;
         let context = SigningContext { terms: Terms { chain, nonce, fee: self.fee, expiry_height }, genesis_hash };
         let keys = self.signing.open(None)?;
-        let signed = keys.sign(&context, &self.transfer.action(keys.sender)?).map_err(|error| match error {
+        let units = self.transfer.units(self.review.node.node.as_deref()).await?;
+        let Content { action, entered } = self.transfer.content(keys.sender, units)?;
+        let unsigned = context.prepare(keys.sender, &keys.signers(), &action).map_err(|error| match error {
             SignerError::NoGenesisHash => CliError::Failed(format!("{error}; use --genesis instead of --chain-id")),
             _ => CliError::failed(error),
         })?;
-        address::warn_about_recipient(self.transfer.to.as_deref(), None).await;
-        print_signed(&signed, self.output)
+        self.review.confirm(&unsigned, &entered).await?;
+        print_signed(&keys.sign(&unsigned)?, self.output)
     }
 }
 
@@ -193,7 +199,7 @@ impl GetArgs {
     async fn run(self) -> Result<(), CliError> {
         let (id, wait) = (transaction_id(&self.id)?, Duration::from_secs(self.wait.unwrap_or(0)));
         let client = self.node.connect().await?;
-        Receipt::finalized(client.receipt(id, wait).await?, &client).await.print(self.output)
+        Receipt::described(client.receipt(id, wait).await?, &client).await.print(self.output)
     }
 }
 

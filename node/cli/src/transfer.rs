@@ -4,10 +4,11 @@ use std::path::{Path, PathBuf};
 
 use bizra_client::{action_from_json, keyless_recipient, payment_action};
 use bizra_node::folder;
-use bizra_transaction::{Address, AnyAction, AssetId, PartyAction};
+use bizra_transaction::{Address, Amount, AnyAction, AssetId, PartyAction};
 use clap::{ArgGroup, Args};
 use serde_json::Value;
 
+use super::address::Entered;
 use super::submission::SubmissionArgs;
 use super::termination::CliError;
 use super::{address, asset, files};
@@ -19,9 +20,9 @@ pub struct TransferArgs {
     /// Address of the recipient: `bizra1…`, or 64 hex digits.
     #[arg(long, value_name = "ADDRESS", requires = "amount")]
     pub to: Option<String>,
-    /// Amount, in base units.
-    #[arg(long, value_parser = asset::base_units)]
-    pub amount: Option<u64>,
+    /// Amount: base units, or a decimal number with the asset's code, as in '25.50 EUR'.
+    #[arg(long)]
+    pub amount: Option<Amount>,
     /// Number of the asset to pay in. 0 is the chain's coin.
     #[arg(long, value_name = "NUMBER", default_value = "0", value_parser = asset::number)]
     pub asset: AssetId,
@@ -33,37 +34,67 @@ pub struct TransferArgs {
     pub memo: String,
 }
 
-impl TransferArgs {
-    pub(super) fn action(&self, sender: Address) -> Result<AnyAction<'_>, CliError> {
-        let memo = self.memo.as_bytes();
-        let action = match (&self.actions, &self.to, self.amount) {
-            (Some(file), ..) => AnyAction::Atomic { actions: read_actions(file, sender)?, memo },
-            (None, Some(to), Some(amount)) => payment_action(sender, self.asset, address::parse(to)?, amount, memo),
-            (None, ..) => return Err(CliError::failed("specify --to and --amount, or --actions")),
-        };
-        check_recipients(action)
-    }
+/// What a transaction does, and the addresses that the user entered for it.
+pub(super) struct Content<'a> {
+    pub(super) action: AnyAction<'a>,
+    pub(super) entered: Vec<Entered>,
+}
 
-    pub(super) async fn submit(&self, submission: SubmissionArgs) -> Result<(), CliError> {
-        submission.submit_with(&|sender| self.action(sender), self.to.as_deref()).await
+impl<'a> Content<'a> {
+    /// Rejects an atomic transaction that would send funds to an address without a key, as the wallets do.
+    pub(super) fn new(action: AnyAction<'a>, entered: Vec<Entered>) -> Result<Self, CliError> {
+        match keyless_recipient(&action) {
+            Some(recipient) => {
+                Err(CliError::Failed(format!("no key belongs to the recipient {recipient}; check it for typos")))
+            }
+            None => Ok(Self { action, entered }),
+        }
     }
 }
 
-fn read_actions(file: &Path, sender: Address) -> Result<Vec<PartyAction>, CliError> {
-    let actions: Vec<Value> = files::read_json(file, "a JSON list of actions")?;
+impl TransferArgs {
+    /// The amount in base units.
+    pub(super) async fn units(&self, node: Option<&str>) -> Result<Option<u64>, CliError> {
+        let Some(amount) = &self.amount else { return Ok(None) };
+        asset::base_units(amount, self.asset, node).await.map(Some)
+    }
+
+    /// `units` is the result of [`Self::units`].
+    pub(super) fn content(&self, sender: Address, units: Option<u64>) -> Result<Content<'_>, CliError> {
+        let memo = self.memo.as_bytes();
+        match (&self.actions, &self.to, units) {
+            (Some(file), ..) => {
+                let (actions, entered) = read_actions(file, sender)?;
+                Content::new(AnyAction::Atomic { actions, memo }, entered)
+            }
+            (None, Some(to), Some(units)) => {
+                let action = payment_action(sender, self.asset, address::parse(to)?, units, memo);
+                Content::new(action, to.parse().into_iter().collect())
+            }
+            (None, ..) => Err(CliError::failed("specify --to and --amount, or --actions")),
+        }
+    }
+
+    pub(super) async fn submit(&self, submission: SubmissionArgs) -> Result<(), CliError> {
+        let units = self.units(Some(&submission.node.node)).await?;
+        submission.submit_with(&|sender| self.content(sender, units)).await
+    }
+}
+
+fn read_actions(file: &Path, sender: Address) -> Result<(Vec<PartyAction>, Vec<Entered>), CliError> {
+    let documents: Vec<Value> = files::read_json(file, "a JSON list of actions")?;
     let read = |(index, action)| {
         action_from_json(action, sender)
             .map_err(|error| CliError::Failed(format!("{}: action {index}: {error}", folder::absolute(file).display())))
     };
-    actions.iter().enumerate().map(read).collect()
+    let actions = documents.iter().enumerate().map(read).collect::<Result<_, _>>()?;
+    Ok((actions, documents.iter().flat_map(addresses_in).collect()))
 }
 
-/// Rejects an atomic transaction that would send funds to an address without a key.
-pub(super) fn check_recipients(action: AnyAction<'_>) -> Result<AnyAction<'_>, CliError> {
-    match keyless_recipient(&action) {
-        Some(recipient) => {
-            Err(CliError::Failed(format!("no key belongs to the recipient {recipient}; check it for typos")))
-        }
-        None => Ok(action),
+fn addresses_in(value: &Value) -> Vec<Entered> {
+    match value {
+        Value::Object(fields) => fields.values().flat_map(addresses_in).collect(),
+        Value::String(text) => text.parse().into_iter().collect(),
+        _ => Vec::new(),
     }
 }

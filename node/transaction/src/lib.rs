@@ -3,6 +3,7 @@
 
 mod action;
 mod address;
+mod amount;
 mod asset;
 mod authorization;
 mod ballot;
@@ -17,6 +18,7 @@ mod unsigned;
 
 pub use action::{Action, AnyAction, Debit};
 pub use address::AddressError;
+pub use amount::{Amount, AmountError, format_decimal, parse_decimal};
 pub use asset::{AssetCode, AssetDefinition, AssetId, DECIMALS_MAX, Powers, Roles, SUPPLY_MAX};
 pub use authorization::NodeAuthorization;
 pub use ballot::Ballot;

@@ -7,6 +7,7 @@ use bizra_transaction::{Address, AssetCode, AssetDefinition, AssetId, KeyList, P
 
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::height::{confirmed, request_at};
 
 /// A part of the ledger's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,9 +21,9 @@ pub struct AtHeight<T> {
 impl Client {
     /// Returns an asset. Fails with the code `NotFound` if no asset has this number.
     pub async fn asset(&self, asset: AssetId, height: Option<u64>) -> Result<AtHeight<Asset>, ClientError> {
-        let request = v1::GetAssetRequest { asset: asset.0, height: height.unwrap_or(0) };
+        let request = request_at(height, |height| v1::GetAssetRequest { asset: asset.0, height });
         let found = self.call(AssetsClient::new(self.channel()).get_asset(request)).await?;
-        checked(found.asset.and_then(read_asset), found.height, "asset")
+        checked(found.asset.and_then(read_asset), confirmed(height, found.height)?, "asset")
     }
 
     /// Returns up to 100 assets whose numbers follow `after`. Start with [`AssetId::COIN`].
@@ -40,17 +41,18 @@ impl Client {
         holder: Address,
         height: Option<u64>,
     ) -> Result<AtHeight<Holding>, ClientError> {
-        let request = v1::GetHoldingRequest { asset: asset.0, address: holder.0.to_vec(), height: height.unwrap_or(0) };
-        let v1::GetHoldingResponse { balance, allowed, frozen, height } =
+        let request =
+            request_at(height, |height| v1::GetHoldingRequest { asset: asset.0, address: holder.0.to_vec(), height });
+        let v1::GetHoldingResponse { balance, allowed, frozen, height: answered } =
             self.call(AssetsClient::new(self.channel()).get_holding(request)).await?;
-        Ok(AtHeight { value: Holding { asset, balance, allowed, frozen }, height })
+        Ok(AtHeight { value: Holding { asset, balance, allowed, frozen }, height: confirmed(height, answered)? })
     }
 
     /// Returns the keys that may sign for an account.
     pub async fn keys(&self, account: Address, height: Option<u64>) -> Result<AtHeight<KeyList>, ClientError> {
-        let request = v1::GetAccountKeysRequest { address: account.0.to_vec(), height: height.unwrap_or(0) };
+        let request = request_at(height, |height| v1::GetAccountKeysRequest { address: account.0.to_vec(), height });
         let found = self.call(AssetsClient::new(self.channel()).get_account_keys(request)).await?;
-        checked(found.keys.and_then(|keys| read_keys(account, keys)), found.height, "key list")
+        checked(found.keys.and_then(|keys| read_keys(account, keys)), confirmed(height, found.height)?, "key list")
     }
 }
 
@@ -60,7 +62,7 @@ fn checked<T>(value: Option<T>, height: u64, what: &str) -> Result<AtHeight<T>, 
         .ok_or_else(|| ClientError::InvalidResponse(format!("a malformed {what}")))
 }
 
-fn address(bytes: Vec<u8>) -> Option<Address> {
+pub(crate) fn address(bytes: Vec<u8>) -> Option<Address> {
     bytes.try_into().ok().map(Address)
 }
 
@@ -82,7 +84,7 @@ fn read_asset(v1::Asset { issuer, definition, supply, paused, .. }: v1::Asset) -
     Some(Asset { issuer: address(issuer)?, definition, supply, paused })
 }
 
-fn read_keys(account: Address, v1::AccountKeys { threshold, keys }: v1::AccountKeys) -> Option<KeyList> {
+pub(crate) fn read_keys(account: Address, v1::AccountKeys { threshold, keys }: v1::AccountKeys) -> Option<KeyList> {
     let keys: Vec<_> = keys.into_iter().map(address).collect::<Option<_>>()?;
     // An address need not be a key that a list accepts.
     if keys == [account] {

@@ -11,6 +11,7 @@ use tonic::{Code, Response, Status};
 
 use crate::connection::{Credentials, Remote, endpoint, node_url, tls_hint};
 use crate::error::{ClientError, root_cause};
+use crate::height::{confirmed, request_at};
 use crate::route::Route;
 
 /// The gRPC metadata with the height that a node must reach before it responds.
@@ -107,15 +108,39 @@ impl Client {
 
     /// Returns an account at a height. 0 means the node's last finalized block.
     pub async fn account_at(&self, address: Address, height: u64) -> Result<v1::GetAccountResponse, ClientError> {
-        let request = v1::GetAccountRequest { address: address.0.to_vec(), height };
+        self.account_as_of(address, (height > 0).then_some(height)).await
+    }
+
+    /// Returns an account at a height, by default the last finalized one. Height 0 is the genesis.
+    pub async fn account_as_of(
+        &self,
+        address: Address,
+        height: Option<u64>,
+    ) -> Result<v1::GetAccountResponse, ClientError> {
+        let read = || async {
+            let request = request_at(height, |height| v1::GetAccountRequest { address: address.0.to_vec(), height });
+            let found = self.call(self.ledger().get_account(request)).await?;
+            confirmed(height, found.height).map(|_| found)
+        };
         // A node that is not current accepts connections, so `connect` does not skip it.
         for _ in 1..self.route.urls.len() {
-            match self.call(self.ledger().get_account(request.clone())).await {
+            match read().await {
                 Err(error) if error.code() == Some(Code::Unavailable) => {}
                 result => return result,
             }
         }
-        self.call(self.ledger().get_account(request)).await
+        read().await
+    }
+
+    /// Returns an owner's validator, stake and votes at a height, by default the last finalized one.
+    pub async fn validator(
+        &self,
+        owner: Address,
+        height: Option<u64>,
+    ) -> Result<v1::GetValidatorResponse, ClientError> {
+        let request = request_at(height, |height| v1::GetValidatorRequest { owner: owner.0.to_vec(), height });
+        let found = self.call(self.ledger().get_validator(request)).await?;
+        confirmed(height, found.height).map(|_| found)
     }
 
     /// Like [`Self::account`], after the node has had a moment to reach `height`.

@@ -21,7 +21,9 @@ mod connection;
 mod delivery;
 mod error;
 mod events;
+mod height;
 mod receipt;
+mod reports;
 mod route;
 mod signer;
 mod wallet;
@@ -40,9 +42,11 @@ pub use connection::{Credentials, Remote, endpoint, node_url};
 pub use delivery::{Agreement, Outcome, random_expiry};
 pub use error::{ClientError, root_cause};
 pub use events::{Events, Update, WatchError, WatchOptions, Watcher, event_metadata};
+pub use height::EXACT_HEIGHT;
 pub use receipt::{InclusionProof, OfflineReceipt, ProofError, ReceiptError, Validators, VerifiedReceipt};
+pub use reports::{Boundary, Change, Changes, ListedHolding, Movement, Period, Rows, Statement, Subject, Unit};
 pub use signer::{Signer, SignerError, parse_secret_key};
 pub use wallet::{
     Blocker, FileJournal, Journal, JournalEntry, PayError, Payment, PaymentState, PaymentStatus, Request, Store,
-    StoreError, Wallet, WalletBuilder, WalletOptions, keyless_recipient, sponsored,
+    StoreError, StoredPayment, Wallet, WalletBuilder, WalletOptions, keyless_recipient, sponsored,
 };

@@ -1,11 +1,12 @@
 //! `asset show`, `list` and `balance`. Their JSON has the fields of the REST API.
 
 use bizra_client::{Asset, AtHeight, Holding};
-use bizra_transaction::{Address, AssetDefinition, AssetId, Powers, Roles};
+use bizra_node::description::{named_powers, named_roles, powers_text, title};
+use bizra_transaction::{Address, AssetDefinition, AssetId, format_decimal};
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::{number, title};
+use super::number;
 use crate::client::{NodeArgs, QueryArgs};
 use crate::output::OutputArgs;
 use crate::termination::CliError;
@@ -46,14 +47,13 @@ impl ShowArgs {
         document["height"] = json!(height);
         query.output.print(&document, |_| {
             let AssetDefinition { code, decimals, cap, powers, roles } = asset.definition;
-            let amount = |units| format!("{} ({units} base units)", decimal(units, decimals));
-            let powers: Vec<_> = named_powers(powers).filter_map(|(name, is_on)| is_on.then_some(name)).collect();
+            let amount = |units| format!("{} ({units} base units)", format_decimal(units, decimals));
             let rows = [
                 ("asset", id.to_string()),
                 ("code", title(code, asset.issuer)),
                 ("supply", amount(asset.supply)),
                 ("cap", amount(cap)),
-                ("powers", if powers.is_empty() { "none".to_owned() } else { powers.join(", ") }),
+                ("powers", powers_text(powers)),
                 ("paused", asset.paused.to_string()),
             ];
             let rows = rows.into_iter().chain(named_roles(roles).map(|(name, account)| (name, account.to_bech32m())));
@@ -75,7 +75,8 @@ impl ListArgs {
         let documents: Vec<_> = assets.iter().map(|(id, asset)| document(*id, asset)).collect();
         self.output.print(&json!({"assets": documents, "height": height}), |_| {
             let rows = assets.iter().map(|(id, Asset { issuer, definition, supply, paused })| {
-                let (supply, note) = (decimal(*supply, definition.decimals), if *paused { "  paused" } else { "" });
+                let (supply, note) =
+                    (format_decimal(*supply, definition.decimals), if *paused { "  paused" } else { "" });
                 format!("\n{id:>5}  {supply:>20}  {:<12}  {}{note}", definition.code, issuer.to_bech32m())
             });
             std::iter::once("ASSET                SUPPLY  CODE          ISSUER".to_owned()).chain(rows).collect()
@@ -95,20 +96,12 @@ impl BalanceArgs {
             "frozen": frozen, "height": height,
         });
         query.output.print(&document, |_| {
-            let (amount, title) = (decimal(balance, definition.decimals), title(definition.code, issuer));
+            let (amount, title) = (format_decimal(balance, definition.decimals), title(definition.code, issuer));
             let frozen = if frozen { ", frozen" } else { "" };
             let excluded = if definition.powers.allowlist && !allowed { ", not on the allowlist" } else { "" };
             format!("{amount} {title}{frozen}{excluded}  ({balance} base units, height {height})")
         })
     }
-}
-
-fn named_powers(Powers { allowlist, freeze, clawback, pause }: Powers) -> impl Iterator<Item = (&'static str, bool)> {
-    [("allowlist", allowlist), ("freeze", freeze), ("clawback", clawback), ("pause", pause)].into_iter()
-}
-
-fn named_roles(Roles { administrator, minter, controller }: Roles) -> impl Iterator<Item = (&'static str, Address)> {
-    [("administrator", administrator), ("minter", minter), ("controller", controller)].into_iter()
 }
 
 fn document(id: AssetId, asset: &Asset) -> Value {
@@ -119,13 +112,4 @@ fn document(id: AssetId, asset: &Asset) -> Value {
         "cap": cap.to_string(), "powers": named_powers(powers).collect::<Value>(), "roles": roles,
         "supply": asset.supply.to_string(), "paused": asset.paused,
     })
-}
-
-/// Formats base units exactly.
-fn decimal(units: u64, decimals: u8) -> String {
-    let mut digits = format!("{units:0width$}", width = usize::from(decimals) + 1);
-    if decimals > 0 {
-        digits.insert(digits.len() - usize::from(decimals), '.');
-    }
-    digits
 }

@@ -23,8 +23,9 @@ fn message((id, Asset { issuer, definition, supply, paused }): (AssetId, Asset))
 #[tonic::async_trait]
 impl Assets for LedgerService {
     async fn get_asset(&self, request: Request<v1::GetAssetRequest>) -> Result<Response<v1::GetAssetResponse>, Status> {
-        self.query("GetAsset", request, async |v1::GetAssetRequest { asset, height }| {
-            let (found, height) = self.gateway.asset(AssetId(asset), wanted(height)).await?;
+        let wanted = wanted(request.get_ref().height, request.metadata());
+        self.query("GetAsset", request, async |v1::GetAssetRequest { asset, .. }| {
+            let (found, height) = self.gateway.asset(AssetId(asset), wanted).await?;
             Ok(v1::GetAssetResponse { asset: Some(message((AssetId(asset), found))), height })
         })
         .await
@@ -48,10 +49,11 @@ impl Assets for LedgerService {
         &self,
         request: Request<v1::GetHoldingRequest>,
     ) -> Result<Response<v1::GetHoldingResponse>, Status> {
-        self.query("GetHolding", request, async |v1::GetHoldingRequest { asset, address, height }| {
+        let wanted = wanted(request.get_ref().height, request.metadata());
+        self.query("GetHolding", request, async |v1::GetHoldingRequest { asset, address, .. }| {
             let holder = Address(fixed(&address, "an address")?);
             let (Holding { balance, allowed, frozen, .. }, height) =
-                self.gateway.holding(AssetId(asset), holder, wanted(height)).await?;
+                self.gateway.holding(AssetId(asset), holder, wanted).await?;
             Ok(v1::GetHoldingResponse { balance, allowed, frozen, height })
         })
         .await
@@ -61,8 +63,9 @@ impl Assets for LedgerService {
         &self,
         request: Request<v1::GetAccountKeysRequest>,
     ) -> Result<Response<v1::GetAccountKeysResponse>, Status> {
-        self.query("GetAccountKeys", request, async |v1::GetAccountKeysRequest { address, height }| {
-            let (keys, height) = self.gateway.keys(Address(fixed(&address, "an address")?), wanted(height)).await?;
+        let wanted = wanted(request.get_ref().height, request.metadata());
+        self.query("GetAccountKeys", request, async |v1::GetAccountKeysRequest { address, .. }| {
+            let (keys, height) = self.gateway.keys(Address(fixed(&address, "an address")?), wanted).await?;
             Ok(v1::GetAccountKeysResponse { keys: Some(keys_message(&keys)), height })
         })
         .await

@@ -8,8 +8,10 @@ async function refresh() {
   const answer = await fetch(location.href, { headers: { accept: "text/html" } });
   const page = new DOMParser().parseFromString(await answer.text(), "text/html");
   const now = page.querySelector("main");
-  // Keep the page while the user types into one of its forms.
-  if (now && !old.querySelector("input:focus")) old.replaceWith(now);
+  // Keep the page while the user fills in one of its forms, or has scrolled a table sideways.
+  const isEdited = (input) => input.matches(":focus") || input.value !== input.defaultValue;
+  const isScrolled = [...old.querySelectorAll(".scroll")].some((table) => table.scrollLeft > 0);
+  if (now && !isScrolled && ![...old.querySelectorAll("input")].some(isEdited)) old.replaceWith(now);
 }
 
 function follow() {

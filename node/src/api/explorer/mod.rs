@@ -1,33 +1,36 @@
-//! The explorer: HTML pages about the chain, rendered by the node from its own data without an index.
+//! The explorer: HTML pages about the chain, rendered by the node from its own data and from the read model.
 //!
 //! The pages work without JavaScript; with it, they refresh automatically. Untrusted text, such as validator names and
 //! memos, is escaped by the templates, and the content security policy allows only the one script in this directory.
 //! Every page states the height that it describes and marks unknown data as unknown.
 
+mod account;
 mod assets;
+mod markup;
 mod pages;
+mod statement;
 #[cfg(test)]
 mod tests;
+mod transaction;
 
+use axum::Router;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
-use axum::{Extension, Router};
-use bizra_ledger::{Member, Stake, Validator, ValidatorSetRecord};
+use bizra_ledger::{Member, ValidatorSetRecord};
 use bizra_simplex::Turns;
 use bizra_simplex::types::{Digest, Epoch, Height, ValidatorIndex};
-use bizra_transaction::{Address, AddressError, KeyList, TransactionId};
+use bizra_transaction::{Address, AddressError, TransactionId};
 use maud::Markup;
 use serde::Deserialize;
 
 use super::Gateway;
-use super::queries::{Chain, FinalizedBlock, FinalizedTransaction, MinHeight, QueryError};
+use super::queries::{Chain, FinalizedBlock, QueryError};
 use crate::block_store::BlockView;
-use crate::event_store::{EventData, TransactionRef};
 use crate::hexadecimal;
-use crate::state::{Account, AtHeight, Receipt};
+use crate::state::{Account, AtHeight};
 use crate::storage::StorageError;
 
 /// Blocks per page of the block list.
@@ -45,8 +48,9 @@ pub(super) fn router() -> Router<Gateway> {
     Router::new()
         .route("/explorer", get(overview))
         .route("/explorer/blocks/{height}", get(block))
-        .route("/explorer/transactions/{id}", get(transaction))
-        .route("/explorer/accounts/{address}", get(account))
+        .route("/explorer/transactions/{id}", get(transaction::page))
+        .route("/explorer/accounts/{address}", get(account::page))
+        .route("/explorer/accounts/{address}/statements/{asset}", get(statement::page))
         .route("/explorer/assets", get(assets::list))
         .route("/explorer/assets/{number}", get(assets::asset))
         .route("/explorer/validators", get(validators))
@@ -93,7 +97,8 @@ impl From<QueryError> for PageError {
             | QueryError::Future { .. }
             | QueryError::NoHistory => StatusCode::NOT_FOUND,
             QueryError::HistoryAway => StatusCode::FAILED_DEPENDENCY,
-            QueryError::Pruned { .. } => StatusCode::GONE,
+            QueryError::Pruned { .. } | QueryError::HistoryPruned(_) => StatusCode::GONE,
+            QueryError::Invalid(_) => StatusCode::BAD_REQUEST,
             QueryError::Busy => StatusCode::TOO_MANY_REQUESTS,
             QueryError::Behind { .. } | QueryError::HistoryBehind { .. } | QueryError::LinksBehind { .. } => {
                 StatusCode::PRECONDITION_FAILED
@@ -187,13 +192,6 @@ async fn overview(State(gateway): State<Gateway>, Query(Before { before }): Quer
     gateway.page("Blocks", content).await
 }
 
-/// A transaction in a block, with its request and receipt.
-struct Listed {
-    of: TransactionRef,
-    asked: EventData,
-    receipt: Option<Receipt>,
-}
-
 #[derive(Deserialize)]
 struct FromPlace {
     #[serde(default)]
@@ -209,86 +207,10 @@ async fn block(
         let Path(height) = height?;
         let block = gateway.block(height).await?;
         let sets = gateway.sets(std::slice::from_ref(&block)).await?;
-        let listed = gateway.read(move |gateway| gateway.listed(height, from)).await?;
+        let listed = gateway.read(move |gateway| transaction::list(gateway, height, from)).await?;
         Ok(pages::block(&block, sets.proposer(&block.block), &listed, from))
     };
     gateway.page("Block", content).await
-}
-
-impl Gateway {
-    /// Returns one page of a block's transactions.
-    fn listed(&self, height: u64, from: u32) -> Result<Vec<Listed>, StorageError> {
-        let events = self.events.submitted(height, from..from.saturating_add(TRANSACTIONS_PER_PAGE));
-        let events = events.map_err(|error| StorageError::Failed(error.to_string()))?;
-        let found = events.into_iter().filter_map(|event| Some((event.transaction?, event.data)));
-        let (of, asked): (Vec<_>, Vec<_>) = found.unzip();
-        let records = self.ledger.transactions(&of.iter().map(|of| of.id).collect::<Vec<_>>())?;
-        let listed = of.into_iter().zip(asked).zip(records);
-        Ok(listed
-            .map(|((of, asked), record)| {
-                // Before protocol version 3, the same bytes may have been executed again at a later height.
-                let receipt = record.map(|record| record.receipt).filter(|receipt| receipt.height == height);
-                Listed { of, asked, receipt }
-            })
-            .collect())
-    }
-}
-
-fn bytes(text: &str, what: &str) -> Result<[u8; 32], PageError> {
-    hexadecimal::parse(text).ok_or_else(|| PageError(StatusCode::BAD_REQUEST, format!("{what} must be 64 hex digits")))
-}
-
-async fn transaction(State(gateway): State<Gateway>, id: Result<Path<String>, PathRejection>) -> Page {
-    let content = async {
-        let Path(id) = id?;
-        let id = TransactionId(bytes(&id, "a transaction's id")?);
-        let FinalizedTransaction { receipt, encoded } = gateway.transaction(id, std::time::Duration::ZERO).await?;
-        Ok(pages::transaction(&receipt, encoded.as_deref()))
-    };
-    gateway.page("Transaction", content).await
-}
-
-/// An account with its stake and validator.
-struct AccountDetails {
-    address: Address,
-    account: Account,
-    keys: KeyList,
-    next_nonce: u64,
-    validator: Option<Validator>,
-    stake: Stake,
-    turns: Turns,
-}
-
-#[derive(Deserialize)]
-struct BeforePlace {
-    before: Option<String>,
-}
-
-async fn account(
-    State(gateway): State<Gateway>,
-    address: Result<Path<String>, PathRejection>,
-    Query(BeforePlace { before }): Query<BeforePlace>,
-    minimum: Option<Extension<MinHeight>>,
-) -> Page {
-    let content = async {
-        let Path(address) = address?;
-        let address = address.parse::<Address>()?;
-        let (keys, _) = gateway.keys(address, None).await?;
-        let (account, height) = gateway.account(address, None).await?;
-        let (crate::state::OwnerState { validator, stake, turns, .. }, _) = gateway.validator(address, None).await?;
-        let next_nonce = gateway.next_nonce(&address, &account);
-        let wrong = |_| PageError(StatusCode::BAD_REQUEST, "before must be a position, HEIGHT:INDEX".to_owned());
-        let before = before.map(|before| before.parse()).transpose().map_err(wrong)?;
-        let minimum = minimum.map(|Extension(minimum)| minimum);
-        // If the history is unavailable, the rest of the page is still rendered.
-        let history = gateway.history(&address, before, 0, minimum).await.map_err(|error| error.to_string());
-        Ok(pages::account(
-            &AccountDetails { address, account, keys, next_nonce, validator, stake, turns },
-            height,
-            &history,
-        ))
-    };
-    gateway.page("Account", content).await
 }
 
 /// A validator of the current epoch.

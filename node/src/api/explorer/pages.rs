@@ -1,22 +1,15 @@
-//! The markup of the explorer's pages. All interpolated values are escaped.
+//! The markup of the layout, and of the pages about blocks, validators and parameters.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bizra_ledger::Member;
-use bizra_proto::v1;
 use bizra_simplex::Turns;
 use bizra_simplex::types::Epoch;
-use bizra_transaction::{AnyAction, AnyTransaction, Transaction};
 use maud::{DOCTYPE, Markup, html};
 
-use super::{AccountDetails, Head, Listed, Sets, TRANSACTIONS_PER_PAGE, Voter, assets};
-use crate::api::history::next;
+use super::markup::{self, SHORT, block_link};
+use super::{Head, Sets, TRANSACTIONS_PER_PAGE, Voter};
 use crate::api::queries::{Chain, FinalizedBlock};
-use crate::event_store::EventData;
-use crate::state::{Failure, Receipt};
-
-/// Number of digits shown of an abbreviated ID.
-const SHORT: usize = 12;
 
 /// The layout around a page's content.
 pub(super) fn frame(title: &str, head: Option<&Head>, content: &Markup) -> Markup {
@@ -73,19 +66,6 @@ fn age(milliseconds: u64) -> String {
     }
 }
 
-pub(super) fn link(kind: &str, id: &str, text: &str) -> Markup {
-    html! { a href={ "/explorer/" (kind) "/" (id) } { code { (text) } } }
-}
-
-pub(super) fn short(kind: &str, id: &str) -> Markup {
-    let start = id.get(..SHORT).unwrap_or(id);
-    html! { a href={ "/explorer/" (kind) "/" (id) } title=(id) { code { (start) "…" } } }
-}
-
-fn block_link(height: u64) -> Markup {
-    html! { a href={ "/explorer/blocks/" (height) } { (height) } }
-}
-
 /// A validator's name, or its index if the node has pruned the epoch.
 fn proposer(block: &FinalizedBlock, member: Option<&Member>) -> Markup {
     html! {
@@ -121,16 +101,7 @@ pub(super) fn overview(blocks: &[FinalizedBlock], sets: &Sets, is_past: bool) ->
     }
 }
 
-fn outcome(failure: Option<Failure>) -> Markup {
-    html! {
-        @match failure {
-            None => span .good { "applied" },
-            Some(failure) => span .bad { (failure.reason()) },
-        }
-    }
-}
-
-pub(super) fn block(found: &FinalizedBlock, member: Option<&Member>, listed: &[Listed], from: u32) -> Markup {
+pub(super) fn block(found: &FinalizedBlock, member: Option<&Member>, listed: &Markup, from: u32) -> Markup {
     let header = &found.block.header;
     let end = from.saturating_add(TRANSACTIONS_PER_PAGE);
     html! {
@@ -145,141 +116,15 @@ pub(super) fn block(found: &FinalizedBlock, member: Option<&Member>, listed: &[L
             dt { "Epoch, view" } dd { (header.epoch) ", " (header.view.0) }
             dt { "Transactions" } dd { (found.transactions) }
         }
-        @if !listed.is_empty() {
-            h2 { "Transactions" }
-            div .scroll {
-                table {
-                    thead { tr { th .number { "#" } th { "Id" } th { "Kind" } th { "From" } th { "To" } th .number { "Amount" } th { "Outcome" } } }
-                    tbody { @for one in listed { (row(one)) } }
-                }
-            }
-        }
+        @if found.transactions > 0 { h2 { "Transactions" } (listed) }
         @if end < found.transactions {
             a .more href={ "/explorer/blocks/" (header.height) "?from=" (end) } { "More" }
         }
     }
 }
 
-fn row(one: &Listed) -> Markup {
-    let EventData::TransactionSubmitted { sender, request, .. } = &one.asked else { return html! {} };
-    html! {
-        tr {
-            td .number { (one.of.index) }
-            td { (short("transactions", &one.of.id.to_string())) }
-            td { (request.kind) }
-            td { (short("accounts", &sender.to_string())) }
-            td { @if let Some(recipient) = request.recipient { (short("accounts", &recipient.to_string())) } }
-            td .number { @if let Some(amount) = request.amount { (amount) } }
-            td {
-                @match &one.receipt {
-                    Some(receipt) => (outcome(receipt.failure)),
-                    None => span .quiet { "unknown here" },
-                }
-            }
-        }
-    }
-}
-
-pub(super) fn transaction(receipt: &Receipt, encoded: Option<&[u8]>) -> Markup {
-    let decoded = encoded.and_then(|bytes| AnyTransaction::decode_any(bytes).ok());
-    html! {
-        h1 { "Transaction" }
-        dl {
-            dt { "Id" } dd { code { (receipt.id) } }
-            dt { "Outcome" } dd { (outcome(receipt.failure)) }
-            dt { "Block" } dd { (block_link(receipt.height)) ", number " (receipt.index) }
-            @if let Some(Transaction { sender, terms, action, envelope, .. }) = &decoded {
-                dt { "Kind" } dd { (action.name()) }
-                dt { "From" } dd { (link("accounts", &sender.to_string(), &sender.to_string())) }
-                @if let AnyAction::Transfer { recipient, amount, .. } = action {
-                    dt { "To" } dd { (link("accounts", &recipient.to_string(), &recipient.to_string())) }
-                    dt { "Amount" } dd { (amount) }
-                }
-                @if !action.memo().is_empty() { dt { "Memo" } dd { (text(action.memo())) } }
-                @if let Some(envelope) = envelope { dt { "Signers" } dd { @for key in &envelope.signers { code { (key) } br; } } }
-                dt { "Fee" } dd { (terms.fee) }
-                dt { "Nonce" } dd { (terms.nonce) }
-                dt { "Expires after block" } dd { (terms.expiry_height) }
-            }
-        }
-        @if let Some(Transaction { action: AnyAction::Atomic { actions, .. }, .. }) = &decoded {
-            (assets::actions(actions, receipt.failed_action))
-        }
-        @if decoded.is_none() {
-            p .quiet { "This node has the receipt but has pruned the transaction. An archive node has both." }
-        }
-    }
-}
-
-/// Formats a memo as text if it is printable UTF-8, and as hex otherwise.
-fn text(memo: &[u8]) -> String {
-    crate::memo::text(memo).map_or_else(|| hex::encode(memo), str::to_owned)
-}
-
-fn turns(turns: &Turns) -> Markup {
+pub(super) fn turns(turns: &Turns) -> Markup {
     html! { (turns.led) " led, " span .bad[turns.missed > 0] { (turns.missed) " missed" } }
-}
-
-/// An account's history, or the reason that it is unavailable.
-fn history(account: &str, history: &Result<v1::ListTransactionsResponse, String>) -> Markup {
-    let page = match history {
-        Ok(page) => page,
-        Err(why) => return html! { p .quiet { (why) } },
-    };
-    html! {
-        div .scroll {
-            table {
-                thead { tr { th { "Block" } th { "Id" } th { "Kind" } th { "From" } th { "To" } th .number { "Amount" } th { "Memo" } th { "Outcome" } } }
-                tbody { @for one in &page.transactions { (history_row(one)) } }
-            }
-        }
-        p .quiet { "Up to block " (page.height) "." }
-        @if let Some(before) = next(page) {
-            a .more href={ "/explorer/accounts/" (account) "?before=" (before) } { "Earlier" }
-        }
-    }
-}
-
-fn history_row(one: &v1::AccountTransaction) -> Markup {
-    html! {
-        tr {
-            td { (block_link(one.place.unwrap_or_default().height)) }
-            td { (short("transactions", &hex::encode(&one.transaction_id))) }
-            td { (one.kind) }
-            td { (short("accounts", &hex::encode(&one.sender))) }
-            td { @if !one.recipient.is_empty() { (short("accounts", &hex::encode(&one.recipient))) } }
-            td .number { @if let Some(amount) = one.amount { (amount) } }
-            td { (text(&one.memo)) }
-            td { @if one.failure.is_empty() { span .good { "applied" } } @else { span .bad { (one.failure) } } }
-        }
-    }
-}
-
-pub(super) fn account(
-    holder: &AccountDetails,
-    height: u64,
-    past: &Result<v1::ListTransactionsResponse, String>,
-) -> Markup {
-    let AccountDetails { address, account, keys, next_nonce, validator, stake, turns: led } = holder;
-    html! {
-        h1 { "Account" }
-        dl {
-            dt { "Address" } dd { code { (address.to_bech32m()) } }
-            @if account.has_keys { dt { "Keys" } dd { (assets::keys(keys)) } }
-            @else { dt { "Public key" } dd { code { (address) } } }
-            dt { "Balance" } dd { (account.balance) }
-            dt { "Transactions" } dd { (account.nonce) @if next_nonce != &account.nonce { " (next nonce " (next_nonce) ")" } }
-            dt { "Stake" } dd { (stake.reserved) }
-            @for part in &stake.unbonding { dt { "Unbonding" } dd { (part.amount) " until epoch " (part.epoch) } }
-            @if let Some(validator) = validator {
-                dt { "Validator" } dd { (validator.name) ", " (validator.status.name().to_lowercase()) }
-                dt { "Turns this epoch" } dd { (turns(led)) }
-            }
-            dt { "At height" } dd { (block_link(height)) }
-        }
-        h2 { "History" }
-        (history(&address.to_string(), past))
-    }
 }
 
 pub(super) fn validators(epoch: Epoch, view: u64, voters: &[Voter]) -> Markup {
@@ -305,7 +150,7 @@ pub(super) fn validators(epoch: Epoch, view: u64, voters: &[Voter]) -> Markup {
                                     None => span .quiet { "unknown here" },
                                 }
                             }
-                            td { (short("accounts", &member.owner.to_string())) }
+                            td { (markup::account(&member.owner.0)) }
                         }
                     }
                 }
@@ -325,6 +170,9 @@ pub(super) fn parameters(chain: &Chain) -> Markup {
             dt { "Protocol version" } dd { (parameters.protocol_version) }
             dt { "Validator admission" } dd { (chain.policy.admission) }
             dt { "Minimum fee" } dd { (chain.policy.minimum_fee) }
+            dt { "Entries" } dd { @if let Some(used) = chain.entries { (used) " of " } "at most " (chain.capacity.entries_max) }
+            dt { "Entry price" } dd { (chain.capacity.entry_price) }
+            dt { "Asset creators" } dd { (chain.capacity.asset_creators) }
             dt { "Blocks per epoch" } dd { (parameters.epoch_blocks) }
             dt { "Unbonding" } dd { (parameters.unbonding_epochs) " epochs" }
             dt { "Stake per unit of power" } dd { (parameters.stake_per_power) }

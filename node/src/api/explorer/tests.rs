@@ -40,7 +40,7 @@ async fn pages_show_chain_data_and_escape_untrusted_text() {
         ("/explorer", "/explorer/blocks/2"),
         ("/explorer?before=2", "Earlier blocks"),
         ("/explorer/blocks/2", &id),
-        (&format!("/explorer/accounts/{}", address(2)), "<dt>Balance</dt><dd>15</dd>"),
+        (&format!("/explorer/accounts/{}", address(2)), "<dt>Coin balance</dt><dd>15</dd>"),
         ("/explorer/validators", "Validators of epoch 0"),
         ("/explorer/parameters", CHAIN),
     ] {
@@ -55,6 +55,7 @@ async fn pages_show_chain_data_and_escape_untrusted_text() {
         ("/explorer/search?q=%3Cb%3E", 400),
         (&format!("/explorer/search?q={}", address(9)), 404),
         (&format!("/explorer/search?q={}q", address(9).to_bech32m()), 400),
+        (&format!("/explorer/accounts/{}/statements/0?from=31.01.2027", address(2)), 400),
         (&format!("/explorer/accounts/{}?before=x", address(2)), 400),
     ] {
         let (found, text) = page(&node, path).await;

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use bizra_projections::Chain;
+use bizra_projections::{Chain, Postgres};
 use bizra_test_support::{http, named, wait};
 use serde_json::Value;
 
@@ -39,7 +39,7 @@ fn bizra(arguments: &[&str]) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "starts Chromium 21 times; make test-all runs it"]
+#[ignore = "starts Chromium 29 times; make test-all runs it"]
 async fn pages_work_with_and_without_scripts_and_escape_untrusted_text() {
     // Check the setup: console output is captured, and disabled scripts produce none.
     let script = "data:text/html,<script>console.error('so')</script>";
@@ -52,7 +52,10 @@ async fn pages_work_with_and_without_scripts_and_escape_untrusted_text() {
     let sent = bizra(&[&["tx", "send", "--wait"], &payment[..]].concat());
     let id = sent["id"].as_str().unwrap().to_owned();
     let height = sent["height"].to_string();
-    scenario::run(node, key).await;
+    let (postgres, last) = (Postgres::start(), scenario::run(node, key).await);
+    let _projection = chain.projection(&["postgres", "--database", &postgres.url(), "--listen", chain.history()]);
+    let history = format!("/v1/accounts/{recipient}/transactions?minHeight={last}");
+    wait("the projection", || http::is_ok(chain.rest_port(4), &history).then_some(()));
     let [issuer, seller] = [scenario::ISSUER, scenario::SELLER].map(scenario::address);
 
     let explorer = format!("{}/explorer", chain.rest(4));
@@ -64,6 +67,10 @@ async fn pages_work_with_and_without_scripts_and_escape_untrusted_text() {
         (format!("/accounts/{issuer}"), "2 of 3"),
         ("/assets".to_owned(), "9.223372036854775807"),
         (format!("/assets/1?holder={seller}"), "(frozen)"),
+        ("/assets/1".to_owned(), "AdministratorSet"),
+        (format!("/accounts/{seller}"), "3.00 EUR"),
+        (format!("/accounts/{seller}/statements/1?from=2020-01-01&to="), "Closing balance</dt><dd>2.00 EUR"),
+        (format!("/accounts/{recipient}/statements/0"), "&lt;img src=x"),
         ("/validators".to_owned(), "Validators of epoch"),
         ("/parameters".to_owned(), "devnet"),
     ] {

@@ -32,7 +32,7 @@ impl Terminal {
         terminal
     }
 
-    fn expand(&self, text: &str) -> String {
+    pub(super) fn expand(&self, text: &str) -> String {
         self.addresses.iter().fold(text.to_owned(), |text, (name, address)| text.replace(&format!("@{name}"), address))
     }
 
@@ -54,7 +54,7 @@ impl Terminal {
         serde_json::from_str(&self.ok(&format!("{line} -o json"))).unwrap()
     }
 
-    fn prints(&self, line: &str, expected: &[&str]) {
+    pub(super) fn prints(&self, line: &str, expected: &[&str]) {
         let output = self.ok(line);
         assert!(expected.iter().all(|text| output.contains(&self.expand(text))), "{line}: {output}");
     }
