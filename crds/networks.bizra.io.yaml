@@ -639,6 +639,30 @@ spec:
                 required:
                 - pool
                 type: object
+              capacity:
+                description: The ledger's capacity, from protocol version 6. If unset, the operator does not vote on it.
+                properties:
+                  assetCreators:
+                    default: Anyone
+                    description: Who may create assets.
+                    enum:
+                    - Anyone
+                    - Owners
+                    type: string
+                  entriesMax:
+                    default: 10000000
+                    description: Number of entries at which the ledger is full.
+                    format: int64
+                    minimum: 1.0
+                    type: integer
+                  entryPrice:
+                    default: '1'
+                    description: Price of a new entry, in base units, as a decimal string.
+                    maxLength: 18
+                    minLength: 1
+                    pattern: ^[1-9][0-9]*$
+                    type: string
+                type: object
               certificates:
                 default:
                   authorityLifetimeSeconds: 315360000
@@ -2233,6 +2257,26 @@ spec:
                 - height
                 - snapshotHeight
                 - time
+                type: object
+              capacity:
+                description: The capacity in force on the chain.
+                properties:
+                  assetCreators:
+                    description: '`Anyone` or `Owners`.'
+                    maxLength: 16
+                    type: string
+                  entriesMax:
+                    description: The limit of entries.
+                    format: int64
+                    type: integer
+                  entryPrice:
+                    description: In base units, as a decimal string.
+                    maxLength: 20
+                    type: string
+                required:
+                - assetCreators
+                - entriesMax
+                - entryPrice
                 type: object
               conditions:
                 description: 'Conditions, by type. True is the healthy status, except for these types, which report an abnormal state: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated, SettingsIgnored.'

@@ -177,9 +177,9 @@ impl<'a> Reader<'a> {
             ));
         }
         let digits_after = next.bytes().take_while(u8::is_ascii_digit).count();
-        let continues = (1..=3).contains(&digits_after)
+        let is_second_half = (1..=3).contains(&digits_after)
             && next[digits_after..].chars().next().is_none_or(|after| after == '.' || after.is_whitespace());
-        if self.may_hide_split && is_whole && continues {
+        if self.may_hide_split && is_whole && is_second_half {
             return Err(format!(
                 "{amount:?} and {next:?} may be one amount; quote it, or pass --decimal-mark if they are two cells"
             ));
