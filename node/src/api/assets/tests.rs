@@ -43,9 +43,9 @@ async fn rest_and_the_explorer_show_exact_amounts_keys_and_the_failed_action() {
     send(&node, 3, &[Instruction::Pay { asset: AssetId::COIN, recipient: holder, amount: 7 }]).await;
     let transaction = format!("explorer/transactions/{}", failed["id"].as_str().unwrap());
     for (path, expected) in [
-        ("explorer/assets", ">0.00<"),
-        (&format!("explorer/assets/1?holder={holder}"), "Balance</dt><dd>92233720368547758.07<"),
-        (&format!("explorer/accounts/{issuer}"), &address(3).to_string()),
+        ("explorer/assets", ">0.00 EUR<"),
+        (&format!("explorer/assets/1?holder={holder}"), "Balance</dt><dd>92233720368547758.07 EUR<"),
+        (&format!("explorer/accounts/{issuer}"), &address(3).to_bech32m()),
         (&transaction, "Mint <span class=\"bad\">failed"),
         (&transaction, "&lt;b&gt;"),
         ("v1/events?from=1:0&follow=false&types=TransactionApplied", r#""fee":"17""#),
