@@ -3,7 +3,7 @@
 use std::io::Read as _;
 use std::process::{Command, Output, Stdio};
 
-use bizra_projections::{Chain, Postgres};
+use bizra_projections::{Chain, Postgres, wait_for_write};
 use bizra_proto::ceremony::decode_hex;
 use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
@@ -26,8 +26,10 @@ pub(super) struct Bank {
 impl Bank {
     pub(super) async fn start() -> Self {
         let (chain, postgres) = (Chain::start(), Postgres::start());
-        let projection = chain.projection(&["postgres", "--database", &postgres.url(), "--listen", chain.history()]);
+        let (projection, port) =
+            chain.monitored_projection(&["postgres", "--database", &postgres.url(), "--listen", chain.history()]);
         pay(&chain.grpc(4), &chain.key(), &address(ISSUER).to_bech32m(), 100_000);
+        wait_for_write(&[port]);
         Self { projection: Some(projection), database: client(&postgres).await, chain, _postgres: postgres }
     }
 

@@ -117,12 +117,15 @@ async fn every_client_and_format_shows_the_same_history_and_its_gaps() {
         assert_eq!((&report["complete"], column(&report["gaps"], "reason")), (&json!(false), vec![json!("Behind")]));
     }
     assert!(bank.lines(&unfinished)[0].starts_with("INCOMPLETE: history after height"));
-    assert!(bank.lines(&format!("{unfinished} -o csv"))[1].starts_with(",INCOMPLETE,,,,,history after height"));
+    assert!(bank.lines(&format!("{unfinished} -o csv"))[1].starts_with(",INCOMPLETE,,,,,\"history after height"));
     assert!(bank.command(&unfinished).output().unwrap().stderr.starts_with(b"warning: the report is incomplete"));
     for report in bank.reports(&format!("statement {issuer} --from-height 999999999")).await {
         assert_eq!([&report["complete"], &report["closingBalance"]], [&json!(false), &Value::Null]);
     }
-    assert_failed(bank.run_all(&format!("statement {issuer} --from-height 2 --to-height 0"), async {}).await, "swap");
+    assert_failed(
+        bank.run_all(&format!("statement {issuer} --from-height 2 --to-height 0"), async {}).await,
+        "ends before it starts",
+    );
 
     bank.projection = None;
     assert_failed(bank.run_all(&statement, async {}).await, "read model");
