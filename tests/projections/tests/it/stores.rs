@@ -194,7 +194,8 @@ async fn cassandra_mongodb_and_redis_match_the_event_log_despite_kills() {
     let projections =
         || stores.each_ref().map(|(command, url)| chain.monitored_projection(&[command, "--database", url]));
     let kills = kills(8);
-    let load = chain.load(3 * kills + 300);
+    // The load must outlast the restarts of the servers, which take minutes on a slow machine.
+    let load = chain.load(3 * kills + 900);
     for round in 0..kills {
         let running = projections();
         for (_, port) in &running {
