@@ -145,7 +145,8 @@ pub fn run_within(start: u64, seeds: u64, jobs: u64, limit: Duration) -> Campaig
 
 /// Returns this thread's CPU time as reported by Linux. It excludes other load on the machine.
 pub fn cpu_nanoseconds() -> Option<u64> {
-    std::fs::read_to_string("/proc/thread-self/schedstat").ok()?.split_whitespace().next()?.parse().ok()
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    u64::try_from(Duration::try_from(time).ok()?.as_nanos()).ok()
 }
 
 fn collect(reports: &[Report], jobs: u64, elapsed: Duration, busy: Duration) -> Campaign {

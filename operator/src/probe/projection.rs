@@ -1,12 +1,14 @@
 //! Asks a running projection why it is not ready. A readiness probe does not pass on the response body.
 
-use std::{net::IpAddr, time::Duration};
+use std::{
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
 
 use http_body_util::{BodyExt as _, Empty, Limited};
-use hyper::{Request, body::Bytes, client::conn::http1, header::HOST};
-use hyper_util::rt::TokioIo;
+use hyper::body::Bytes;
+use hyper_util::{client::legacy::Client, rt::TokioExecutor};
 use k8s_openapi::api::core::v1::Pod;
-use tokio::net::TcpStream;
 
 use crate::runtime::shorten;
 
@@ -25,14 +27,10 @@ pub async fn store_error(pod: &Pod) -> Option<String> {
 }
 
 async fn readiness(address: IpAddr) -> Option<String> {
-    let stream = TcpStream::connect((address, bizra_proto::port::MONITORING)).await.ok()?;
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.ok()?;
-    let request = Request::get("/readyz").header(HOST, "projection").body(Empty::<Bytes>::new()).ok()?;
-    let response = async move {
-        let body = sender.send_request(request).await.ok()?.into_body();
-        Limited::new(body, RESPONSE_MAX_BYTES).collect().await.ok()
-    };
-    // The connection ends when the sender is dropped.
-    let (body, _) = tokio::join!(response, connection);
-    Some(String::from_utf8_lossy(&body?.to_bytes()).into_owned())
+    // This client follows no redirects and uses no proxy.
+    let client = Client::builder(TokioExecutor::new()).build_http::<Empty<Bytes>>();
+    let uri = format!("http://{}/readyz", SocketAddr::new(address, bizra_proto::port::MONITORING)).parse().ok()?;
+    let body = client.get(uri).await.ok()?.into_body();
+    let body = Limited::new(body, RESPONSE_MAX_BYTES).collect().await.ok()?;
+    Some(String::from_utf8_lossy(&body.to_bytes()).into_owned())
 }

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bizra_edge::Client;
+use bizra_test_support::http::Client;
 use bizra_transaction::{Address, ChainId, Transfer};
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use http::Method;

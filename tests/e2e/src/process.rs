@@ -1,6 +1,6 @@
 //! Kills and pauses container processes from this machine, bypassing Kubernetes.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -17,19 +17,11 @@ impl Process {
     /// Finds the only process of this binary in the pod with this UID. The pod is identified by its cgroup.
     pub fn of_pod(pod_uid: &str, program: &str) -> Result<Self, ScenarioError> {
         let failed = |why: String| ScenarioError::Unexpected(format!("{program} of pod {pod_uid}: {why}"));
-        let mut found = Vec::new();
-        for entry in std::fs::read_dir("/proc").map_err(|error| failed(error.to_string()))? {
-            let Ok(entry) = entry else { continue };
-            let pid = entry.file_name().to_str().and_then(|name| name.parse().ok()).and_then(Pid::from_raw);
-            // A process may exit while the list is being read.
-            let read = |file: &str| std::fs::read_to_string(Path::new(&entry.path()).join(file)).unwrap_or_default();
-            if let Some(pid) = pid
-                && read("comm").trim_end() == program
-                && read("cgroup").contains(pod_uid)
-            {
-                found.push(pid);
-            }
-        }
+        let found = bizra_test_support::proc::find(|process| {
+            process.stat().is_ok_and(|stat| stat.comm == program)
+                && process.cgroups().is_ok_and(|groups| groups.0.iter().any(|group| group.pathname.contains(pod_uid)))
+        });
+        let found: Vec<Pid> = found.into_iter().filter_map(|pid| Pid::from_raw(pid.cast_signed())).collect();
         match found[..] {
             [pid] => Ok(Self { pid, paused: false }),
             _ => Err(failed(format!(

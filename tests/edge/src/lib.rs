@@ -2,12 +2,10 @@
 //! of full nodes.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod client;
 mod issuer;
 mod sdk;
 mod stack;
 
-pub use client::{Answer, Client};
 pub use issuer::{Issuer, Key, base64, claims};
 pub use sdk::{Sdk, Worker};
 pub use stack::{Settings, Stack, program};

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use procfs::process::{FDTarget, Process, Stat, Task};
+use procfs::Current as _;
+use procfs::process::{FDTarget, Process, Stat, Task, all_processes};
 
 /// One thread of a process.
 #[derive(Clone, Debug)]
@@ -28,6 +29,16 @@ fn tasks(process: u32) -> impl Iterator<Item = Task> {
 
 fn seconds(stat: &Stat) -> f64 {
     (stat.utime + stat.stime) as f64 / procfs::ticks_per_second() as f64
+}
+
+/// Returns the IDs of the processes that match. Skips processes that exit in the meantime.
+pub fn find(matches: impl FnMut(&Process) -> bool) -> Vec<u32> {
+    all_processes().unwrap().flatten().filter(matches).map(|process| process.pid().cast_unsigned()).collect()
+}
+
+/// Returns the machine's load average over one minute.
+pub fn load_average() -> f32 {
+    procfs::LoadAverage::current().unwrap().one
 }
 
 /// Returns the CPU time of a process, with a resolution of 10 ms.

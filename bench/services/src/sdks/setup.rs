@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use bizra_edge::{Client, Issuer, Key, Sdk, Settings, Stack, Worker, claims};
+use bizra_edge::{Issuer, Key, Sdk, Settings, Stack, Worker, claims};
 use bizra_projections::Postgres;
+use bizra_test_support::http::Client;
 use bizra_test_support::{http, named, repository, wait};
 use serde_json::{Value, json};
 

@@ -10,9 +10,11 @@ use std::time::Duration;
 
 use bizra_proto::ceremony::GenesisAccount;
 use bizra_proto::exit::Termination;
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Empty};
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::TokioExecutor;
 use rustix::process::{Pid, Signal, kill_process};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 
 use super::CliError;
@@ -222,14 +224,11 @@ fn read_termination(path: &Path) -> Option<Termination> {
 /// Returns the status and body of a GET request, or `None` if there is no response in time.
 async fn get(address: SocketAddr, path: &str) -> Option<(u16, String)> {
     let answer = async {
-        let mut stream = TcpStream::connect(address).await.ok()?;
-        let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-        stream.write_all(request.as_bytes()).await.ok()?;
-        let mut text = String::new();
-        stream.read_to_string(&mut text).await.ok()?;
-        let (head, body) = text.split_once("\r\n\r\n")?;
-        let status = head.split(' ').nth(1)?.parse().ok()?;
-        Some((status, body.to_owned()))
+        let client = Client::builder(TokioExecutor::new()).build_http::<Empty<Bytes>>();
+        let uri = format!("http://{address}{path}").parse().ok()?;
+        let (head, body) = client.get(uri).await.ok()?.into_parts();
+        let body = body.collect().await.ok()?.to_bytes();
+        Some((head.status.as_u16(), String::from_utf8(body.to_vec()).ok()?))
     };
     tokio::time::timeout(ANSWER_TIMEOUT, answer).await.ok().flatten()
 }

@@ -11,8 +11,8 @@ use std::{
     time::Duration,
 };
 
-use bizra_edge::Client;
 use bizra_projections::OpenSearch;
+use bizra_test_support::http::Client;
 use http::Method;
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};

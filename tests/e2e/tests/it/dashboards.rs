@@ -11,11 +11,11 @@ use bizra_e2e::{
     volume::Volume,
     watch::{monitored_network, start_prometheus, take_down},
 };
-use bizra_edge::Client;
 use bizra_monitoring_tests::{
     Rules,
     dashboard::{draw, read},
 };
+use bizra_test_support::http::Client;
 use serde_json::json;
 
 /// The time range of the dashboards.

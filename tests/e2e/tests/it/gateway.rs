@@ -107,7 +107,7 @@ async fn run_scenario(name: &str, rate: u32, few: i32, many: i32) -> Outcome {
     }
     scenario
         .wait("clients reach the gateway", 30, || async {
-            let mut client = bizra_edge::Client::new(addresses[0], None);
+            let mut client = bizra_test_support::http::Client::new(addresses[0], None);
             let response =
                 client.ask(http::Method::GET, "/v1/chain", &[], "").await.map_err(ScenarioError::Unexpected)?;
             Ok(if response.header("x-trace-id").is_empty() {

@@ -1,9 +1,10 @@
 //! The batch route behind the gateway: its size limit, scope, shares and failover.
 
-use bizra_edge::{Answer, Client, claims};
+use bizra_edge::claims;
 use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_test_support::HANG_TIMEOUT;
+use bizra_test_support::http::{Answer, Client};
 use futures::StreamExt as _;
 use http::Method;
 use serde_json::json;

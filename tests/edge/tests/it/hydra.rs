@@ -6,7 +6,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use bizra_edge::{Client, Settings, Stack};
+use bizra_edge::{Settings, Stack};
+use bizra_test_support::http::Client;
 use bizra_test_support::{Process, Progress, free_port, named, wait};
 use http::Method;
 use serde_json::{Value, json};

@@ -1,7 +1,8 @@
 //! Generates load while an issuer rotates its keys.
 
-use bizra_edge::{Client, Stack};
+use bizra_edge::Stack;
 use bizra_test_support::Progress;
+use bizra_test_support::http::Client;
 
 /// Sends requests until the first gateway uses the keys that the issuer publishes now. Every request must succeed.
 pub(crate) async fn request_until_keys_are_fetched(stack: &Stack, client: &mut Client) {

@@ -2,8 +2,9 @@
 
 use std::process::Command;
 
-use bizra_edge::{Client, Issuer, Key, Settings, Stack, claims, program};
+use bizra_edge::{Issuer, Key, Settings, Stack, claims, program};
 use bizra_test_support::certificates::PrivateCa;
+use bizra_test_support::http::Client;
 use bizra_test_support::{Process, Progress, free_port, named, wait};
 use http::Method;
 use serde_json::{Value, json};

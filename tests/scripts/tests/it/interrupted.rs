@@ -1,21 +1,19 @@
 //! An interrupted `make` terminates every process that it started.
 
+use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use bizra_script_tests::Machine;
+use bizra_test_support::proc;
 
 /// Returns the processes that have this machine's home directory in their environment.
 fn running(machine: &Machine) -> Vec<String> {
-    let mark = format!("HOME={}", machine.home().display());
-    let processes = fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path());
-    let ours = processes.filter(|path| {
-        let environment = fs::read(path.join("environ")).unwrap_or_default();
-        environment.split(|byte| *byte == 0).any(|variable| variable == mark.as_bytes())
-    });
-    ours.map(|path| fs::read_to_string(path.join("cmdline")).unwrap_or_default().replace('\0', " ")).collect()
+    let (name, home) = (OsString::from("HOME"), machine.home().as_os_str().to_owned());
+    let ours = proc::find(|process| process.environ().is_ok_and(|variables| variables.get(&name) == Some(&home)));
+    ours.into_iter().map(|process| proc::command_line(process).join(" ")).collect()
 }
 
 fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {

@@ -142,9 +142,9 @@ fn each_row_is_one_transaction() {
         let output = shell.output().unwrap();
         let log = String::from_utf8(output.stderr).unwrap();
         assert!(output.status.success() && log.contains(&format!("{rows} of {rows} rows done")), "{log}");
-        let (times, load) = (log.lines().last().unwrap(), fs::read_to_string("/proc/loadavg").unwrap());
-        let (node, load) = (node_seconds() - before, load.split(' ').next().unwrap());
-        println!("{rows} rows: {times}; CPU of the validator {node:.1} s; load average {load}");
+        let (times, load) = (log.lines().last().unwrap(), proc::load_average());
+        let node = node_seconds() - before;
+        println!("{rows} rows: {times}; CPU of the validator {node:.1} s; load average {load:.2}");
         payroll.assert_paid_once();
     }
 }

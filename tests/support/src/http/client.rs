@@ -1,12 +1,12 @@
-//! A client for the REST API.
+//! An asynchronous client without a pool, so that a test decides which requests share a connection.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use http::{HeaderMap, Method, Request};
 use http_body_util::{BodyExt as _, Full};
+use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::SendRequest;
+use hyper::{HeaderMap, Method, Request, Response};
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::net::TcpStream;
@@ -73,6 +73,21 @@ impl Client {
         body: impl Into<Bytes>,
     ) -> Result<Answer, String> {
         let begun = Instant::now();
+        let (sender, answer) = self.send(method, path, headers, body.into()).await?;
+        let (head, body) = answer.into_parts();
+        let body = String::from_utf8_lossy(&body.collect().await.map_err(error_text)?.to_bytes()).into_owned();
+        self.sender = Some(sender);
+        Ok(Answer { status: head.status.as_u16(), headers: head.headers, body, took: begun.elapsed() })
+    }
+
+    /// Returns the connection, which is busy until the body has been read, and the response.
+    pub(super) async fn send(
+        &mut self,
+        method: Method,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: Bytes,
+    ) -> Result<(SendRequest<Full<Bytes>>, Response<Incoming>), String> {
         let mut request = Request::builder().method(method).uri(path).header("host", "localhost");
         if let Some(token) = &self.token {
             request = request.header("authorization", format!("Bearer {token}"));
@@ -80,7 +95,7 @@ impl Client {
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        let request = request.body(Full::new(body.into())).unwrap();
+        let request = request.body(Full::new(body)).unwrap();
         let mut sender = if let Some(sender) = self.sender.take().filter(|sender| !sender.is_closed()) {
             sender
         } else {
@@ -91,10 +106,7 @@ impl Client {
             sender
         };
         sender.ready().await.map_err(error_text)?;
-        let answer = sender.send_request(request).await.map_err(error_text)?;
-        let (head, body) = answer.into_parts();
-        let body = String::from_utf8_lossy(&body.collect().await.map_err(error_text)?.to_bytes()).into_owned();
-        self.sender = Some(sender);
-        Ok(Answer { status: head.status.as_u16(), headers: head.headers, body, took: begun.elapsed() })
+        let response = sender.send_request(request).await.map_err(error_text)?;
+        Ok((sender, response))
     }
 }
