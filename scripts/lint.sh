@@ -17,6 +17,7 @@ check clippy-system-tests "${clippy[@]}" --test '*' -- --deny warnings
 check version scripts/lint-version.sh
 check workflows scripts/lint-workflows.sh
 check features scripts/lint-features.sh
+check suites python3 scripts/lint_suites.py
 check kinds-test python3 scripts/lint_kinds_test.py
 check kinds python3 scripts/lint_kinds.py
 # The test summary in CI fails on any other reason, but only after the whole suite has run.

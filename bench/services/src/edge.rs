@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
-use bizra_edge::{Issuer, Key, Settings, Stack, claims};
+use bizra_test_gateway::{Issuer, Key, Settings, Stack, claims};
 use bizra_test_support::proc::cpu_seconds;
 use clap::Parser;
 use serde_json::{Value, json};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use bizra_projections::{Chain, Kafka, Postgres};
+use bizra_test_services::{Chain, Kafka, Postgres};
 use bizra_test_support::{Metrics, http};
 use clap::Parser;
 use rdkafka::ClientConfig;

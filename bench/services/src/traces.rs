@@ -13,8 +13,8 @@ use std::process::{Child, ChildStderr, Stdio};
 use std::time::{Duration, Instant};
 
 use bizra_bench::pairs::difference;
-use bizra_monitoring_tests::Jaeger;
-use bizra_projections::Chain;
+use bizra_test_services::Chain;
+use bizra_test_services::monitoring::Jaeger;
 use rustix::process::{Pid, Signal, kill_process};
 
 /// Transactions per second, offered for one second. This must exceed what the machine can finalize.

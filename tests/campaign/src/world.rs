@@ -18,8 +18,7 @@ use kube::{
 };
 use serde_json::Value;
 
-/// Objects by plural and name, such as `pods/demo-v0`.
-pub type ClusterState = BTreeMap<String, Value>;
+pub(crate) use bizra_test_kubernetes::incidents::api::{ClusterState, condition, of, text};
 
 /// Values by path, such as `pods/demo-v0/status/phase`.
 pub(crate) type Leaves = BTreeMap<String, String>;
@@ -57,24 +56,6 @@ pub(crate) async fn read(client: &Client, namespace: &str) -> Result<ClusterStat
         }
     }
     Ok(world)
-}
-
-/// Objects of this plural.
-pub fn of<'a>(world: &'a ClusterState, plural: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
-    let prefix = format!("{plural}/");
-    world.range(prefix.clone()..).take_while(move |(key, _)| key.starts_with(&prefix)).map(|(_, object)| object)
-}
-
-/// Returns the string at this JSON pointer, or an empty string.
-pub fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
-    object.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
-}
-
-/// Status and reason of a condition.
-pub fn condition<'a>(object: &'a Value, type_: &str) -> (&'a str, &'a str) {
-    let conditions = object.pointer("/status/conditions").and_then(Value::as_array);
-    let found = conditions.into_iter().flatten().find(|condition| condition["type"] == type_);
-    found.map_or(("", ""), |found| (text(found, "/status"), text(found, "/reason")))
 }
 
 /// Whether every Network, node and pool reports that its current spec is fully reconciled.

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use bizra_monitoring_tests::{Alertmanager, Prometheus, Rules};
+use bizra_test_services::monitoring::{Alertmanager, Prometheus, Rules};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::DeleteParams;
 use serde_json::{Value, json};

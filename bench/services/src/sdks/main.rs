@@ -7,7 +7,7 @@ mod throughput;
 
 use std::path::PathBuf;
 
-use bizra_edge::Sdk;
+use bizra_test_gateway::Sdk;
 use clap::{Parser, ValueEnum};
 use serde_json::{Map, Value, json};
 

@@ -4,7 +4,7 @@
 
 use std::time::Instant;
 
-use bizra_edge::Sdk;
+use bizra_test_gateway::Sdk;
 use bizra_test_support::proc::resident_peak_bytes;
 use serde_json::{Value, json};
 

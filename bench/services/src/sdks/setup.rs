@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use bizra_edge::{Issuer, Key, Sdk, Settings, Stack, Worker, claims};
-use bizra_projections::Postgres;
+use bizra_test_gateway::{Issuer, Key, Sdk, Settings, Stack, Worker, claims};
+use bizra_test_services::Postgres;
 use bizra_test_support::http::Client;
 use bizra_test_support::{http, named, repository, wait};
 use serde_json::{Value, json};

@@ -9,7 +9,7 @@ use std::process::Stdio;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use bizra_edge::Sdk;
+use bizra_test_gateway::Sdk;
 use bizra_test_support::KillOnDrop;
 use serde_json::{Value, json};
 

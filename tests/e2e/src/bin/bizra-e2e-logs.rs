@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use bizra_projections::OpenSearch;
+use bizra_test_services::OpenSearch;
 use bizra_test_support::http::Client;
 use http::Method;
 use serde_json::Value;

@@ -13,12 +13,12 @@ use bizra_e2e::{
     volume::Volume,
     watch::{large_storage, monitored_network, start_prometheus, take_down},
 };
-use bizra_monitoring_tests::{Alertmanager, Prometheus, Rules, SHORT_DELAY};
 use bizra_operator::{
     api::{BizraNode, Network},
     certificates::{CertificateAuthority, NodeNames},
     resources::{config_map, names},
 };
+use bizra_test_services::monitoring::{Alertmanager, Prometheus, Rules, SHORT_DELAY};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{
     Api, ResourceExt as _,

@@ -11,7 +11,7 @@ use bizra_e2e::{
     volume::Volume,
     watch::{monitored_network, start_prometheus, take_down},
 };
-use bizra_monitoring_tests::{
+use bizra_test_services::monitoring::{
     Rules,
     dashboard::{draw, read},
 };

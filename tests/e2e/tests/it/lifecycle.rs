@@ -7,19 +7,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bizra_campaign::lifecycle::{
-    administrator::{Administrator, resolve},
-    api::{ClusterState, Objects, Request, condition, host, name, of},
-    operations::{CRASHING, GOOD_TAGS, Operation, Role, Sequence},
-    pools,
-    webhook::MIRROR,
-};
 use bizra_e2e::{
     hosts::{Fault, Hosts},
     operator,
     scenario::{Scenario, ScenarioError, hang_limit, small_network},
     testbed::{HALTED_AFTER, NETWORK},
     traffic::{self, Traffic},
+};
+use bizra_test_kubernetes::incidents::{
+    administrator::{Administrator, resolve},
+    api::{ClusterState, Objects, Request, condition, host, name, of},
+    manifests::pools,
+    operations::{CRASHING, GOOD_TAGS, Operation, Role, Sequence},
+    webhook::MIRROR,
 };
 use futures::FutureExt as _;
 use k8s_openapi::api::core::v1::Node;

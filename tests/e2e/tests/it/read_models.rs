@@ -7,7 +7,7 @@ use bizra_e2e::{
     testbed::NETWORK,
 };
 use bizra_operator::api::Network;
-use bizra_projections::{Kafka, PASSWORD, Postgres};
+use bizra_test_services::{Kafka, PASSWORD, Postgres};
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Secret};
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};

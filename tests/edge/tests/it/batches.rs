@@ -1,8 +1,8 @@
 //! The batch route behind the gateway: its size limit, scope, shares and failover.
 
-use bizra_edge::claims;
 use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
+use bizra_test_gateway::claims;
 use bizra_test_support::HANG_TIMEOUT;
 use bizra_test_support::http::{Answer, Client};
 use futures::StreamExt as _;

@@ -2,10 +2,10 @@
 
 use std::sync::OnceLock;
 
-use bizra_edge::claims;
 use bizra_proto::v1;
 use bizra_proto::v1::events_client::EventsClient;
 use bizra_proto::v1::submissions_client::SubmissionsClient;
+use bizra_test_gateway::claims;
 use bizra_test_support::http::Client;
 use bizra_test_support::{HANG_TIMEOUT, wait_for_count};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

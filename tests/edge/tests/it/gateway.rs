@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::{Mutex, OnceLock};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use bizra_edge::{Issuer, Key, Settings, Stack, base64, claims, program};
+use bizra_test_gateway::{Issuer, Key, Settings, Stack, base64, claims, program};
 use bizra_test_support::http::{Answer, Client};
 use bizra_test_support::{HANG_TIMEOUT, Progress, named, wait, wait_for_count};
 use bytes::Bytes;

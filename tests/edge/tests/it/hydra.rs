@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use bizra_edge::{Settings, Stack};
+use bizra_test_gateway::{Settings, Stack};
 use bizra_test_support::http::Client;
 use bizra_test_support::{Process, Progress, free_port, named, wait};
 use http::Method;

@@ -1,6 +1,6 @@
 //! Generates load while an issuer rotates its keys.
 
-use bizra_edge::Stack;
+use bizra_test_gateway::Stack;
 use bizra_test_support::Progress;
 use bizra_test_support::http::Client;
 

@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 use std::process::Command;
 
-use bizra_edge::{Settings, Stack};
+use bizra_test_gateway::{Settings, Stack};
 use bizra_test_support::{HANG_TIMEOUT, Process, free_port, named, wait};
 use serde_json::json;
 

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bizra_client::{Address, Client, Signer, v1};
-use bizra_edge::{Sdk, Stack, claims};
+use bizra_test_gateway::{Sdk, Stack, claims};
 use bizra_test_support::{KillOnDrop, repository, wait};
 
 use crate::gateway::{Edge, ISSUER};

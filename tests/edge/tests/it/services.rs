@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use bizra_edge::{Issuer, Key, Settings, Stack, claims, program};
+use bizra_test_gateway::{Issuer, Key, Settings, Stack, claims, program};
 use bizra_test_support::certificates::PrivateCa;
 use bizra_test_support::http::Client;
 use bizra_test_support::{Process, Progress, free_port, named, wait};

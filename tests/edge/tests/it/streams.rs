@@ -6,9 +6,9 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use bizra_edge::{Settings, Stack};
 use bizra_proto::v1;
 use bizra_proto::v1::events_client::EventsClient;
+use bizra_test_gateway::{Settings, Stack};
 use bizra_test_support::{HANG_TIMEOUT, Process, Progress, named};
 use serde_json::json;
 

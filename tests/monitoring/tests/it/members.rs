@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use bizra_monitoring_tests::Prometheus;
+use bizra_test_services::monitoring::Prometheus;
 use bizra_test_support::{Process, hundred_ports, named, wait};
 
 use crate::prometheus::expressions;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
-use bizra_monitoring_tests::{FILES, Prometheus, dashboard, program};
-use bizra_projections::Chain;
+use bizra_test_services::Chain;
+use bizra_test_services::monitoring::{FILES, Prometheus, dashboard, program};
 use bizra_test_support::wait;
 use serde_json::Value;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use bizra_monitoring_tests::Jaeger;
-use bizra_projections::Chain;
+use bizra_test_services::Chain;
+use bizra_test_services::monitoring::Jaeger;
 use bizra_test_support::{http, named, wait};
 use serde_json::{Value, json};
 

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use bizra_projections::{Chain, Postgres};
+use bizra_test_services::{Chain, Postgres};
 use bizra_test_support::{http, named, wait};
 use serde_json::Value;
 

@@ -1,6 +1,6 @@
 //! Tests the Kafka projection with a broker that is configured as Strimzi configures one.
 
-use bizra_projections::{Chain, Kafka, SCRAM_PASSWORD, wait_for_cause, wait_for_lag, wait_for_write};
+use bizra_test_services::{Chain, Kafka, SCRAM_PASSWORD, wait_for_cause, wait_for_lag, wait_for_write};
 use bizra_test_support::certificates::PrivateCa;
 
 /// A directory with the keys of the Secret of a `KafkaUser` that uses SCRAM.

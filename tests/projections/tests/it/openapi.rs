@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use bizra_projections::{Chain, Postgres, wait_for_write};
+use bizra_test_services::{Chain, Postgres, wait_for_write};
 use bizra_test_support::named;
 
 use crate::scenario;

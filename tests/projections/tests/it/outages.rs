@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bizra_monitoring_tests::{Prometheus, Rules, SHORT_DELAY};
-use bizra_projections::{Chain, Kafka, Postgres, cassandra, mongodb, redis, wait_for_cause, wait_for_write};
+use bizra_test_services::monitoring::{Prometheus, Rules, SHORT_DELAY};
+use bizra_test_services::{Chain, Kafka, Postgres, cassandra, mongodb, redis, wait_for_cause, wait_for_write};
 use bizra_test_support::{Progress, wait};
 use serde_json::json;
 
@@ -48,7 +48,7 @@ async fn the_alert_fires_while_a_store_is_down_and_the_projection_names_the_caus
 
     postgres.kill();
     kafka.kill();
-    others.iter_mut().for_each(bizra_projections::Server::kill);
+    others.iter_mut().for_each(bizra_test_services::Server::kill);
     let alerts = r#"ALERTS{alertname="BizraProjectionBehind",alertstate="firing"}"#;
     let mut progress = Progress::new("the lag to grow");
     loop {
@@ -66,7 +66,7 @@ async fn the_alert_fires_while_a_store_is_down_and_the_projection_names_the_caus
 
     postgres.resume();
     kafka.resume();
-    others.iter_mut().for_each(bizra_projections::Server::resume);
+    others.iter_mut().for_each(bizra_test_services::Server::resume);
     let mut progress = Progress::new("the alerts to end");
     while !by_pod(&prometheus, alerts).is_empty() {
         progress.observe(by_pod(&prometheus, &format!("bizra_projection_height and on (pod) {alerts}")));

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use bizra_projections::{Chain, Postgres, kill, kills, wait_for_write};
 use bizra_proto::v1;
 use bizra_proto::v1::events_client::EventsClient;
 use bizra_proto::v1::ledger_client::LedgerClient;
+use bizra_test_services::{Chain, Postgres, kill, kills, wait_for_write};
 use bizra_test_support::{HANG_TIMEOUT, Progress, http};
 use serde_json::Value;
 use tokio_postgres::{Client, NoTls};

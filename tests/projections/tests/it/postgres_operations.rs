@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use bizra_projections::{Chain, Postgres, kill, wait_for_cause, wait_for_lag, wait_for_write};
+use bizra_test_services::{Chain, Postgres, kill, wait_for_cause, wait_for_lag, wait_for_write};
 use bizra_test_support::certificates::PrivateCa;
 use bizra_test_support::{Process, Progress, free_port, http, named, wait};
 use serde_json::Value;
@@ -144,7 +144,7 @@ async fn writes_history_and_rebuilds_work_behind_pgbouncer_in_transaction_mode()
     );
     std::fs::write(&file, settings).unwrap();
     let mut pooler = Command::new(named("BIZRA_PGBOUNCER"));
-    pooler.args(bizra_projections::is_root().then_some("--user=nobody")).arg(&file);
+    pooler.args(bizra_test_services::is_root().then_some("--user=nobody")).arg(&file);
     let _pooler = Process::start(&pooler, &log);
     wait("PgBouncer", || std::net::TcpStream::connect(("127.0.0.1", port)).ok());
 

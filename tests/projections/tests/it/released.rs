@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use bizra_projections::Postgres;
+use bizra_test_services::Postgres;
 use bizra_test_support::devnet::{Devnet, Launcher};
 use bizra_test_support::{HANG_TIMEOUT, Process, Progress, free_port, named, repository};
 use tempfile::TempDir;

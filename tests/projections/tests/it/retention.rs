@@ -5,10 +5,10 @@ use bizra_ledger::events::{BlockRecord, WholeBlock};
 use bizra_projection::postgres::{Generation, Postgres as Store, PostgresSink};
 use bizra_projection::sink::{Sink as _, SinkError, Tip};
 use bizra_projection::tls::TlsFiles;
-use bizra_projections::Postgres;
 use bizra_proto::ceremony::Genesis;
 use bizra_simplex::Block;
 use bizra_simplex::types::{Digest, Height};
+use bizra_test_services::Postgres;
 use tokio_postgres::{Client, NoTls};
 
 const GENESIS: Digest = Digest([7; 32]);

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use bizra_projection::postgres::{Generation, Postgres as Store};
 use bizra_projection::sink::Sink as _;
-use bizra_projections::Postgres;
 use bizra_proto::v1;
 use bizra_proto::v1::statements_server::Statements as _;
+use bizra_test_services::Postgres;
 use bizra_test_support::Progress;
 use tokio_postgres::Client;
 use tonic::Request;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bizra_projections::{Chain, Log, Server, cassandra, kill, kills, mongodb, redis, wait_for_write};
+use bizra_test_services::{Chain, Log, Server, cassandra, kill, kills, mongodb, redis, wait_for_write};
 use bizra_test_support::Progress;
 use futures::TryStreamExt as _;
 use mongodb::bson::{Document, doc};

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use bizra_projections::{
+use bizra_test_services::{
     Chain, Server, cassandra, mongodb, redis, redis_with, wait_for_cause, wait_for_lag, wait_for_write,
 };
 use bizra_test_support::Process;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bizra_projections::{Chain, Kafka, Log, kill, kills, wait_for_write};
 use bizra_proto::v1;
+use bizra_test_services::{Chain, Kafka, Log, kill, kills, wait_for_write};
 use bizra_test_support::wait_for_count;
 use prost::Message as _;
 

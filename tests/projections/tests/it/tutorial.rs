@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use bizra_projections::Postgres;
+use bizra_test_services::Postgres;
 use bizra_test_support::{Process, free_port, http, hundred_ports, named, wait};
 
 const TUTORIAL: &str = include_str!("../../../../docs/issue-a-currency.md");

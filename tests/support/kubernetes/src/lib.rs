@@ -3,5 +3,6 @@
 
 pub mod cluster;
 pub mod identity;
+pub mod incidents;
 pub mod kubelet;
 pub mod scenario;

@@ -1,6 +1,6 @@
 //! A member that joins after every validator has pruned the first blocks.
 
-use bizra_projections::Postgres;
+use bizra_test_services::Postgres;
 use serde_json::json;
 use tokio_postgres::NoTls;
 

@@ -9,7 +9,7 @@ use std::process::Stdio;
 use std::sync::mpsc::{self, Receiver};
 
 use bizra_client::v1;
-use bizra_edge::Sdk;
+use bizra_test_gateway::Sdk;
 use bizra_test_support::{HANG_TIMEOUT, KillOnDrop, repository, wait, wait_for_count};
 use serde_json::Value;
 

@@ -5,8 +5,8 @@
 
 use std::time::Instant;
 
-use bizra_edge::Sdk::{self, Python, Rust, TypeScript};
-use bizra_projections::kill;
+use bizra_test_gateway::Sdk::{self, Python, Rust, TypeScript};
+use bizra_test_services::kill;
 use bizra_test_support::{suspend, wait};
 
 use super::oracle::{Verdict, amount};

@@ -8,8 +8,8 @@ use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::Duration;
 
 use bizra_client::{Address, AssetId, Atomic, Client, Instruction, Signer};
-use bizra_edge::{Sdk, Worker, claims};
-use bizra_projections::Postgres;
+use bizra_test_gateway::{Sdk, Worker, claims};
+use bizra_test_services::Postgres;
 use bizra_test_support::{Progress, wait, wait_for_count};
 use tokio::runtime::Runtime;
 use tokio_postgres::NoTls;

@@ -3,11 +3,11 @@
 use std::io::Read as _;
 use std::process::{Command, Output, Stdio};
 
-use bizra_projections::{Chain, Postgres, wait_for_write};
 use bizra_proto::ceremony::decode_hex;
 use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_simplex::types::Digest;
+use bizra_test_services::{Chain, Postgres, wait_for_write};
 use bizra_test_support::{Process, named, repository};
 use bizra_transaction::{AnyAction, ChainId, Envelope, Instruction, Terms, TransactionId, UnsignedTransaction};
 use ed25519_zebra::SigningKey;

@@ -5,10 +5,11 @@ use serde_json::{Value, json};
 use super::api::Request;
 
 /// The label that assigns a host to a run. Its value is the run's namespace.
-pub(super) const HOST_GROUP: &str = "example.test/group";
+pub const HOST_GROUP: &str = "example.test/group";
 /// The address range of the admitted clients.
-pub(super) const CLIENTS: &str = "203.0.113.0/24";
-pub(super) const CHAIN_ID: &str = "demo-1";
+pub const CLIENTS: &str = "203.0.113.0/24";
+/// The chain ID of a simulated run.
+pub const CHAIN_ID: &str = "demo-1";
 pub(super) const HOST_GRACE_SECONDS: u64 = 10;
 /// The Secret with the gateway's certificate.
 pub(super) const CERTIFICATE: &str = "gateway-tls";
@@ -34,7 +35,8 @@ pub fn pools(template: &Value) -> Vec<Request> {
     ]
 }
 
-pub(super) fn gateway(namespace: &str) -> Value {
+/// The Network's `spec.gateway`.
+pub fn gateway(namespace: &str) -> Value {
     json!({
         "replicas": 1,
         "nodeSelector": {HOST_GROUP: namespace},
@@ -45,7 +47,7 @@ pub(super) fn gateway(namespace: &str) -> Value {
 }
 
 /// Creates the network of a simulated run and what it needs.
-pub(super) fn deployment(namespace: &str) -> Vec<Request> {
+pub fn deployment(namespace: &str) -> Vec<Request> {
     let class = json!({
         "metadata": {"name": "local"}, "provisioner": "example.test/local",
         "volumeBindingMode": "WaitForFirstConsumer", "allowVolumeExpansion": true,

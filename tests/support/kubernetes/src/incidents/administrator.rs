@@ -11,7 +11,7 @@ use super::{
 };
 
 /// The pod annotation that [`Operation::Reconfigure`] changes.
-pub(super) const SETTING: &str = "example.test/setting";
+pub const SETTING: &str = "example.test/setting";
 
 /// The state of the people who act on one namespace.
 pub struct Administrator {
@@ -192,7 +192,8 @@ impl Administrator {
         Role::ALL.into_iter().filter(is_rolled_back).flat_map(|role| self.reconfigure(role)).collect()
     }
 
-    pub(super) fn is_draining(&self, host: &str) -> bool {
+    /// Whether this host is being drained.
+    pub fn is_draining(&self, host: &str) -> bool {
         self.draining.iter().any(|draining| draining == host)
     }
 
@@ -248,6 +249,6 @@ impl Administrator {
 }
 
 /// The Secret with the owners' seed, if the operator keeps it in this namespace.
-pub(super) fn owner_seed(state: &ClusterState) -> Option<&Value> {
+pub fn owner_seed(state: &ClusterState) -> Option<&Value> {
     of(state, "secrets").find(|secret| secret["data"]["owners.seed"].is_string())
 }

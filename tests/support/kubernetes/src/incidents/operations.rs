@@ -15,7 +15,8 @@ pub enum Role {
 }
 
 impl Role {
-    pub(super) const ALL: [Self; 3] = [Self::Validator, Self::Archive, Self::Reader];
+    /// Every role.
+    pub const ALL: [Self; 3] = [Self::Validator, Self::Archive, Self::Reader];
 
     /// The plural and name of the object that specifies the group.
     pub fn owner(self) -> &'static str {
@@ -177,23 +178,5 @@ impl Sequence {
             94 => Operation::LabelPolicy,
             _ => Operation::RestartOperator,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use super::*;
-
-    #[test]
-    fn a_seed_reproduces_its_sequence_and_reaches_every_kind_of_operation() {
-        let draw = |seed| {
-            let mut sequence = Sequence::new(seed);
-            (0..200).flat_map(|_| sequence.episode()).collect::<Vec<_>>()
-        };
-        assert_eq!(draw(1), draw(1));
-        assert_ne!(draw(1), draw(2));
-        assert_eq!(draw(1).into_iter().map(Operation::kind).collect::<BTreeSet<_>>().len(), 22);
     }
 }

@@ -3,7 +3,6 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use axum::{Json, Router, routing::post, serve::Listener};
-use bizra_test_kubernetes::kubelet::AbortOnDrop;
 use bizra_test_support::certificates::PrivateCa;
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
@@ -11,6 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
 use super::api::{items, text};
+use crate::kubelet::AbortOnDrop;
 
 /// The prefix that the mutating webhook adds to every image.
 pub const MIRROR: &str = "localhost/mirror/";

@@ -1,5 +1,4 @@
 //! Runs a real Prometheus, Alertmanager and Jaeger on loopback, with temporary data.
-#![allow(clippy::unwrap_used)]
 
 pub mod dashboard;
 
@@ -11,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use bizra_test_support::{Process, free_port, http::is_ok, named, wait};
 use serde_json::{Value, json};
 
-/// The directory of the chart's Prometheus rules and Grafana dashboards.
+/// The directory of the chart's Prometheus rules and Grafana dashboards, relative to that of a suite.
 pub const FILES: &str = "../../charts/bizra-operator/files/monitoring";
 
 /// Returns the path of a binary in the Prometheus distribution.

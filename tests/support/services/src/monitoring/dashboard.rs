@@ -5,7 +5,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::{FILES, Prometheus};
+use super::{FILES, Prometheus};
 
 /// The width and height of a cell in Grafana's grid, in pixels.
 const CELL: (f64, f64) = (50.0, 30.0);

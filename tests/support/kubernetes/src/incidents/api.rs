@@ -1,17 +1,18 @@
 //! Reads and writes objects as plain JSON, so that the test does not depend on the operator's types. An object is
 //! addressed by its plural and name, such as `pods/demo-v0`.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use futures::{AsyncBufReadExt as _, StreamExt as _};
 use kube::Client;
 use serde_json::{Value, json};
 use tonic::codegen::http::{self, Method};
 
-pub use crate::world::{ClusterState, condition, of, text};
+/// Objects by plural and name, such as `pods/demo-v0`.
+pub type ClusterState = BTreeMap<String, Value>;
 
 /// The kinds that the test observes.
-pub(super) const OBSERVED: [&str; 12] = [
+pub const OBSERVED: [&str; 12] = [
     "networks",
     "nodepools",
     "bizranodes",
@@ -29,12 +30,31 @@ pub(super) const OBSERVED: [&str; 12] = [
 const ATTEMPTS_MAX: u32 = 20;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
+/// Objects of this plural.
+pub fn of<'a>(world: &'a ClusterState, plural: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
+    let prefix = format!("{plural}/");
+    world.range(prefix.clone()..).take_while(move |(key, _)| key.starts_with(&prefix)).map(|(_, object)| object)
+}
+
+/// Returns the string at this JSON pointer, or an empty string.
+pub fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
+    object.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
+}
+
+/// Status and reason of a condition.
+pub fn condition<'a>(object: &'a Value, type_: &str) -> (&'a str, &'a str) {
+    let conditions = object.pointer("/status/conditions").and_then(Value::as_array);
+    let found = conditions.into_iter().flatten().find(|condition| condition["type"] == type_);
+    found.map_or(("", ""), |found| (text(found, "/status"), text(found, "/reason")))
+}
+
 /// The name of an object.
 pub fn name(object: &Value) -> &str {
     object["metadata"]["name"].as_str().unwrap_or_default()
 }
 
-pub(super) fn uid(object: &Value) -> &str {
+/// The UID of an object.
+pub fn uid(object: &Value) -> &str {
     object["metadata"]["uid"].as_str().unwrap_or_default()
 }
 
@@ -43,12 +63,13 @@ pub fn host(pod: &Value) -> &str {
     pod["spec"]["nodeName"].as_str().unwrap_or_default()
 }
 
-pub(super) fn is_terminating(object: &Value) -> bool {
+/// Whether an object is being deleted.
+pub fn is_terminating(object: &Value) -> bool {
     !object["metadata"]["deletionTimestamp"].is_null()
 }
 
 /// The elements of an array that may be absent.
-pub(super) fn items(array: &Value) -> &[Value] {
+pub fn items(array: &Value) -> &[Value] {
     array.as_array().map_or(&[], Vec::as_slice)
 }
 
@@ -57,7 +78,8 @@ pub(super) fn items(array: &Value) -> &[Value] {
 pub struct Request {
     method: Method,
     content_type: &'static str,
-    pub(super) path: String,
+    /// The plural, followed by the name and the subresource if there are any.
+    pub path: String,
     body: Value,
 }
 
@@ -66,7 +88,8 @@ impl Request {
         Self { method, content_type: "application/json", path: path.to_owned(), body }
     }
 
-    pub(super) fn create(plural: &str, object: Value) -> Self {
+    /// Creates an object.
+    pub fn create(plural: &str, object: Value) -> Self {
         Self::new(Method::POST, plural, object)
     }
 
@@ -76,13 +99,14 @@ impl Request {
     }
 
     /// Keeps the conditions of other writers. The UID keeps the status off a successor with the same name.
-    pub(super) fn status(plural: &str, object: &Value, status: &Value) -> Self {
+    pub fn status(plural: &str, object: &Value, status: &Value) -> Self {
         let patch = json!({"metadata": {"uid": uid(object)}, "status": status});
         let key = format!("{plural}/{}/status", name(object));
         Self { content_type: "application/strategic-merge-patch+json", ..Self::patch(&key, patch) }
     }
 
-    pub(super) fn delete(key: &str) -> Self {
+    /// Deletes the object with this plural and name.
+    pub fn delete(key: &str) -> Self {
         Self::new(Method::DELETE, key, json!({}))
     }
 
@@ -92,7 +116,8 @@ impl Request {
     }
 
     /// Makes a deletion skip the grace period.
-    pub(super) fn immediately(mut self) -> Self {
+    #[must_use]
+    pub fn immediately(mut self) -> Self {
         self.body["gracePeriodSeconds"] = json!(0);
         self
     }
@@ -157,7 +182,8 @@ impl Objects {
         }
     }
 
-    pub(super) async fn list(&self, plural: &str) -> Result<Value, kube::Error> {
+    /// Lists the objects of one kind.
+    pub async fn list(&self, plural: &str) -> Result<Value, kube::Error> {
         let request = http::Request::get(self.url(plural)).body(Vec::new()).unwrap();
         Ok(self.client.request_text(request).await?.parse().unwrap())
     }
@@ -173,7 +199,7 @@ impl Objects {
     }
 
     /// Passes every version of every object of a kind to `changed`, and `None` when the object is gone. Never returns.
-    pub(super) async fn watch(&self, plural: &str, changed: impl Fn(String, Option<Value>)) {
+    pub async fn watch(&self, plural: &str, changed: impl Fn(String, Option<Value>)) {
         let key = |object: &Value| format!("{plural}/{}", name(object));
         let mut known = std::collections::BTreeSet::new();
         loop {

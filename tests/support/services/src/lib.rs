@@ -1,9 +1,10 @@
-//! Runs a chain and the servers that store its projections on loopback, with temporary data.
+//! Runs a chain and the servers that store its projections or monitor it, on loopback, with temporary data.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod chain;
 mod health;
 mod kafka;
+pub mod monitoring;
 mod postgres;
 mod servers;
 
