@@ -3,16 +3,21 @@
 
 use std::{
     net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
 use bizra_test_support::http::Client;
+use bizra_test_support::payer::{Attempt, Payer, Tally, Transport};
 use bizra_transaction::{Address, ChainId, Transfer};
+use bytes::Bytes;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use http::Method;
 use serde_json::{Value, json};
-use tokio::task::JoinHandle;
+use tokio::{
+    task::JoinHandle,
+    time::{Interval, MissedTickBehavior},
+};
 
 use crate::scenario::{Scenario, ScenarioError};
 
@@ -29,31 +34,22 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Interval between queries.
 const QUERY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Statistics of the payers and the reader.
-#[derive(Clone, Debug, Default)]
-pub struct Tally {
-    /// Payments that were accepted with status 202.
-    pub accepted: u64,
-    /// Attempts that had to be retried.
-    pub retries: u64,
-    /// Permanent rejections, which must not occur. Each one stops its payer.
-    pub rejected: Vec<String>,
+/// Statistics of the reader.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Queries {
     /// Queries that got a response.
-    pub queries_served: u64,
+    pub served: u64,
     /// Queries that failed or timed out.
-    pub queries_failed: u64,
+    pub failed: u64,
     /// Longest time without a successful query.
     pub longest_gap: Duration,
-    /// Longest time from the first attempt to 202.
-    pub longest: Duration,
 }
 
 /// Handles to the running payers and the reader.
 pub struct Payments {
-    tally: Arc<Mutex<Tally>>,
-    payers: Vec<JoinHandle<()>>,
+    payer: Payer,
+    queries: Arc<Mutex<Queries>>,
     reader: JoinHandle<()>,
-    stop: tokio::sync::watch::Sender<bool>,
 }
 
 fn key(payer: u16) -> SigningKey {
@@ -73,91 +69,80 @@ impl Payments {
     pub fn start(chain_id: &str, addresses: &[SocketAddr], rate: u32) -> Result<Self, ScenarioError> {
         let chain = ChainId::new(chain_id)
             .ok_or_else(|| ScenarioError::Unexpected(format!("{chain_id} is not a valid chain ID")))?;
-        let tally = Arc::new(Mutex::new(Tally::default()));
-        let (stop, stopped) = tokio::sync::watch::channel(false);
+        let queries = Arc::new(Mutex::new(Queries::default()));
         let pace = Duration::from_secs(1) * PAYERS.into() / rate;
         let address = |turn: u16| addresses[usize::from(turn) % addresses.len()];
-        let payer = |payer| tokio::spawn(pay(payer, chain, address(payer), pace, Arc::clone(&tally), stopped.clone()));
-        let payers = (0..PAYERS).map(payer).collect();
-        let reader = tokio::spawn(read(address(0), Arc::clone(&tally)));
-        Ok(Self { tally, payers, reader, stop })
-    }
-
-    fn tally(&self) -> MutexGuard<'_, Tally> {
-        self.tally.lock().unwrap_or_else(PoisonError::into_inner)
+        let payer = Payer::start((0..PAYERS).map(|number| {
+            let mut due = tokio::time::interval(pace);
+            due.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            Account { number, key: key(number), chain, nonce: 0, client: Client::new(address(number), None), due }
+        }));
+        let reader = tokio::spawn(read(address(0), Arc::clone(&queries)));
+        Ok(Self { payer, queries, reader })
     }
 
     /// Number of payments accepted so far.
     pub fn accepted(&self) -> u64 {
-        self.tally().accepted
+        self.payer.tally().applied
     }
 
     /// Stops each payer after its current payment, and checks on this node that every payment was finalized exactly
     /// once.
-    pub async fn finish(self, scenario: &Scenario, node: &str) -> Result<Tally, ScenarioError> {
-        self.stop.send_replace(true);
-        for payer in self.payers {
-            payer.await.map_err(|error| ScenarioError::Unexpected(error.to_string()))?;
-        }
+    pub async fn finish(mut self, scenario: &Scenario, node: &str) -> Result<(Tally, Queries), ScenarioError> {
+        self.payer.finish().await.map_err(|error| ScenarioError::Unexpected(error.to_string()))?;
         self.reader.abort();
-        let tally = self.tally.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        if !tally.rejected.is_empty() {
-            return Err(ScenarioError::Unexpected(format!("payments were rejected: {}", tally.rejected.join("; "))));
+        let queries = *self.queries.lock().unwrap_or_else(PoisonError::into_inner);
+        let (tally, rejections) = (self.payer.tally(), self.payer.record().rejections);
+        if !rejections.is_empty() {
+            return Err(ScenarioError::Unexpected(format!("payments were rejected: {}", rejections.join("; "))));
         }
         scenario
             .wait("every accepted payment is finalized exactly once", 30, || async {
                 let account = scenario.query(node, &format!("/v1/accounts/{RECIPIENT}")).await?;
-                let all = account["balance"].as_str() == Some(&tally.accepted.to_string());
-                Ok(if all { Ok(()) } else { Err(format!("{} were accepted: {account}", tally.accepted)) })
+                let all = account["balance"].as_str() == Some(&tally.applied.to_string());
+                Ok(if all { Ok(()) } else { Err(format!("{} were accepted: {account}", tally.applied)) })
             })
             .await?;
-        Ok(tally)
+        Ok((tally, queries))
     }
 }
 
-async fn pay(
-    payer: u16,
+/// An account for which the status 202 confirms a payment.
+struct Account {
+    number: u16,
+    key: SigningKey,
     chain: ChainId,
-    address: SocketAddr,
-    pace: Duration,
-    tally: Arc<Mutex<Tally>>,
-    stopped: tokio::sync::watch::Receiver<bool>,
-) {
-    let note = |what: &dyn Fn(&mut Tally)| what(&mut tally.lock().unwrap_or_else(PoisonError::into_inner));
-    let mut client = Client::new(address, None);
-    let mut due = tokio::time::interval(pace);
-    due.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let key = key(payer);
-    for nonce in 0.. {
-        due.tick().await;
-        if *stopped.borrow() {
-            return;
-        }
+    nonce: u64,
+    client: Client,
+    due: Interval,
+}
+
+impl Transport for Account {
+    type Payment = Bytes;
+
+    async fn prepare(&mut self) -> Option<Bytes> {
+        self.due.tick().await;
+        let (chain, nonce) = (self.chain, self.nonce);
         let payment =
             Transfer { chain, nonce, fee: 1, expiry_height: EXPIRY_HEIGHT, recipient: RECIPIENT, amount: 1, memo: &[] };
-        let Ok(payment) = payment.sign(&key) else { return };
-        let started = Instant::now();
-        loop {
-            let headers = [("content-type", "application/octet-stream")];
-            match client.ask(Method::POST, "/v1/transactions", &headers, payment.clone()).await {
-                Ok(response) if response.status == 202 => break,
-                // Retry if the response is marked as retryable or the connection failed.
-                Ok(response) if response.json()["retry"] != json!(true) => {
-                    note(&|tally| tally.rejected.push(format!("nonce {nonce} of payer {payer}: {}", response.body)));
-                    return;
-                }
-                Ok(_) | Err(_) => note(&|tally| tally.retries += 1),
+        payment.sign(&self.key).ok()
+    }
+
+    async fn attempt(&mut self, payment: &Bytes, _: u32) -> Attempt {
+        let (nonce, headers) = (self.nonce, [("content-type", "application/octet-stream")]);
+        match self.client.ask(Method::POST, "/v1/transactions", &headers, payment.clone()).await {
+            Ok(response) if response.status == 202 => {
+                self.nonce += 1;
+                Attempt::Confirmed(nonce..self.nonce)
             }
-            tokio::time::sleep(RETRY_DELAY).await;
+            Ok(response) if response.json()["retry"] == json!(true) => Attempt::Failed(response.body, RETRY_DELAY),
+            Ok(response) => Attempt::Rejected(format!("nonce {nonce} of payer {}: {}", self.number, response.body)),
+            Err(error) => Attempt::Failed(error, RETRY_DELAY),
         }
-        note(&|tally| {
-            tally.accepted += 1;
-            tally.longest = tally.longest.max(started.elapsed());
-        });
     }
 }
 
-async fn read(address: SocketAddr, tally: Arc<Mutex<Tally>>) {
+async fn read(address: SocketAddr, tally: Arc<Mutex<Queries>>) {
     let mut client = Client::new(address, None);
     let mut last_success = Instant::now();
     loop {
@@ -166,10 +151,10 @@ async fn read(address: SocketAddr, tally: Arc<Mutex<Tally>>) {
         let is_success = matches!(response, Ok(Ok(response)) if response.status == 200);
         if is_success {
             last_success = Instant::now();
-            tally.lock().unwrap_or_else(PoisonError::into_inner).queries_served += 1;
+            tally.lock().unwrap_or_else(PoisonError::into_inner).served += 1;
         } else {
             let mut tally = tally.lock().unwrap_or_else(PoisonError::into_inner);
-            tally.queries_failed += 1;
+            tally.failed += 1;
             tally.longest_gap = tally.longest_gap.max(last_success.elapsed());
             client = Client::new(address, None);
         }

@@ -1,19 +1,15 @@
 //! Clients that send transfers continuously over gRPC, like wallets. Each waits until its transfers are finalized
 //! before it sends more, and fails over to another address after an error.
 
-use std::{
-    convert::Infallible,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::{Duration, Instant},
-};
+use std::{ops::Range, time::Duration};
 
 use bizra_proto::v1::{
     GetAccountRequest, GetChainRequest, GetTransactionRequest, SubmitRequest, ledger_client::LedgerClient,
 };
+use bizra_test_support::payer::{Attempt, Payer, Tally, Transport};
 use bizra_transaction::{Address, ChainId, TransactionId, Transfer};
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use serde_json::{Value, json};
-use tokio::task::JoinHandle;
 use tonic::{
     Status,
     transport::{Channel, Endpoint},
@@ -34,32 +30,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Transfers expire after one to two times this many blocks.
 const EXPIRY_BLOCKS: u64 = 10_000;
 
-/// Client statistics for one step.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Tally {
-    /// Transfers that were finalized and applied.
-    pub applied: u64,
-    /// Longest time from a client's first attempt to its receipt.
-    pub longest_wait: Duration,
-    /// Requests that timed out, failed or were rejected.
-    pub failures: u64,
-}
-
-#[derive(Default)]
-struct Ledger {
-    tally: Tally,
-    last_failure: String,
-    /// For each client: its nonce after the last transfer that it has a receipt for.
-    acknowledged: Vec<u64>,
-    /// For each client: when it first attempted its current batch.
-    trying_since: Vec<Option<Instant>>,
-}
-
 /// Runs the clients until it is dropped.
-pub struct Traffic {
-    ledger: Arc<Mutex<Ledger>>,
-    clients: Vec<JoinHandle<()>>,
-}
+pub struct Traffic(Payer);
 
 impl Drop for Traffic {
     fn drop(&mut self) {
@@ -84,51 +56,33 @@ pub fn accounts() -> Value {
 impl Traffic {
     /// Starts clients of these gRPC addresses, which are tried in turn.
     pub fn start(targets: &[String]) -> Self {
-        let idle = usize::from(CLIENTS);
-        let ledger = Ledger { acknowledged: vec![0; idle], trying_since: vec![None; idle], ..Ledger::default() };
-        let ledger = Arc::new(Mutex::new(ledger));
-        let clients = (0..CLIENTS)
-            .map(|client| tokio::spawn(run_client(client, targets.to_vec(), Arc::clone(&ledger))))
-            .collect();
-        Self { ledger, clients }
-    }
-
-    fn ledger(&self) -> MutexGuard<'_, Ledger> {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+        let client = |number: u8| Client { number, targets: targets.to_vec(), turn: number.into(), connection: None };
+        Self(Payer::start((0..CLIENTS).map(client)))
     }
 
     /// Stops all clients.
     pub fn stop(&self) {
-        for client in &self.clients {
-            client.abort();
-        }
+        self.0.abort();
     }
 
     /// Resets the statistics.
     pub fn begin(&self) {
-        let mut ledger = self.ledger();
-        ledger.tally = Tally::default();
-        let now = Instant::now();
-        for since in ledger.trying_since.iter_mut().flatten() {
-            *since = now;
-        }
+        self.0.reset();
     }
 
-    /// Returns the statistics since the last reset, including the wait of clients that are still waiting.
+    /// Returns the statistics since the last reset. A transfer counts once it is finalized and applied.
     pub fn tally(&self) -> Tally {
-        let ledger = self.ledger();
-        let waiting = ledger.trying_since.iter().flatten().map(Instant::elapsed).max().unwrap_or_default();
-        Tally { longest_wait: ledger.tally.longest_wait.max(waiting), ..ledger.tally }
+        self.0.tally()
     }
 
     /// Describes the most recent failure.
     pub fn last_failure(&self) -> String {
-        self.ledger().last_failure.clone()
+        self.0.record().last_failure
     }
 
     /// Checks that this validator has every transfer for which a client has a receipt.
     pub async fn check_receipts(&self, scenario: &Scenario, validator: &str) -> Result<(), ScenarioError> {
-        let acknowledged = self.ledger().acknowledged.clone();
+        let acknowledged = self.0.record().nonces;
         for (client, acknowledged) in (0..CLIENTS).zip(acknowledged) {
             let address = address(&key(client));
             let path = format!("/v1/accounts/{address}");
@@ -145,51 +99,41 @@ impl Traffic {
     }
 }
 
-/// Runs one client indefinitely.
-async fn run_client(client: u8, targets: Vec<String>, ledger: Arc<Mutex<Ledger>>) {
-    let mut turn = usize::from(client);
-    let slot = usize::from(client);
-    loop {
-        let Some(target) = targets.get(turn % targets.len().max(1)) else { return };
-        let Err(failure) = send_batches(client, target, |event| {
-            let mut ledger = ledger.lock().unwrap_or_else(PoisonError::into_inner);
-            match event {
-                Event::Attempt => {
-                    let since = ledger.trying_since.get_mut(slot);
-                    since.map(|since| since.get_or_insert_with(Instant::now));
-                }
-                Event::Applied { nonce } => {
-                    ledger.tally.applied += TRANSFERS;
-                    let waited = ledger.trying_since.get_mut(slot).and_then(Option::take);
-                    let waited = waited.map(|since| since.elapsed()).unwrap_or_default();
-                    ledger.tally.longest_wait = ledger.tally.longest_wait.max(waited);
-                    if let Some(acknowledged) = ledger.acknowledged.get_mut(slot) {
-                        *acknowledged = nonce;
-                    }
-                }
+struct Client {
+    number: u8,
+    targets: Vec<String>,
+    turn: usize,
+    connection: Option<Connection>,
+}
+
+/// A connection, which lasts until an error occurs, and the terms of the next batch.
+struct Connection {
+    ledger: LedgerClient<Channel>,
+    key: SigningKey,
+    next: Transfer<'static>,
+}
+
+impl Transport for Client {
+    /// Each attempt signs its batch, because the nonce is read again after a failure.
+    type Payment = ();
+
+    async fn prepare(&mut self) -> Option<()> {
+        (!self.targets.is_empty()).then_some(())
+    }
+
+    async fn attempt(&mut self, (): &(), _: u32) -> Attempt {
+        let target = self.targets[self.turn % self.targets.len()].clone();
+        match self.send_batch(&target).await {
+            Ok(nonces) => Attempt::Confirmed(nonces),
+            Err(failure) => {
+                self.turn += 1;
+                Attempt::Failed(format!("{target}: {failure}"), RETRY_DELAY)
             }
-        })
-        .await;
-        {
-            let mut ledger = ledger.lock().unwrap_or_else(PoisonError::into_inner);
-            ledger.tally.failures += 1;
-            ledger.last_failure = format!("{target}: {failure}");
         }
-        tokio::time::sleep(RETRY_DELAY).await;
-        turn += 1;
     }
 }
 
-enum Event {
-    /// The client attempts a batch.
-    Attempt,
-    /// The whole batch is finalized, and the account now has this nonce.
-    Applied { nonce: u64 },
-}
-
-/// Sends batches over one connection until an error occurs.
-async fn send_batches(client: u8, target: &str, notify: impl Fn(Event)) -> Result<Infallible, Status> {
-    notify(Event::Attempt);
+async fn connect(client: u8, target: &str) -> Result<Connection, Status> {
     let endpoint = Endpoint::from_shared(target.to_owned()).map_err(|error| Status::internal(error.to_string()))?;
     let endpoint = endpoint.connect_timeout(REQUEST_TIMEOUT).tcp_nodelay(true);
     let channel = endpoint.connect().await.map_err(|error| Status::unavailable(error.to_string()))?;
@@ -199,17 +143,24 @@ async fn send_batches(client: u8, target: &str, notify: impl Fn(Event)) -> Resul
     let chain = with_timeout(ledger.get_chain(GetChainRequest {})).await?;
     let id = ChainId::new(&chain.chain_id).ok_or_else(|| Status::internal("the node reports an invalid chain ID"))?;
     let request = GetAccountRequest { address: address(&key).0.to_vec(), height: 0 };
-    let mut nonce = with_timeout(ledger.get_account(request)).await?.nonce;
+    let nonce = with_timeout(ledger.get_account(request)).await?.nonce;
     // Rounding keeps the expiry height stable across most retries, so a retried transfer has the same ID and counts
     // once.
     let expiry_height = (chain.finalized_height / EXPIRY_BLOCKS + 2) * EXPIRY_BLOCKS;
-    loop {
-        notify(Event::Attempt);
-        let sign = |nonce| {
-            let transfer = Transfer { chain: id, nonce, fee: 1, expiry_height, recipient, amount: 1, memo: &[] };
-            transfer.sign(&key).map_err(|error| Status::internal(error.to_string()))
+    let next = Transfer { chain: id, nonce, fee: 1, expiry_height, recipient, amount: 1, memo: &[] };
+    Ok(Connection { ledger, key, next })
+}
+
+impl Client {
+    /// Sends a batch, and returns its nonces once it is finalized.
+    async fn send_batch(&mut self, target: &str) -> Result<Range<u64>, Status> {
+        let Connection { mut ledger, key, next } = match self.connection.take() {
+            Some(connection) => connection,
+            None => connect(self.number, target).await?,
         };
-        let transactions = (nonce..nonce + TRANSFERS).map(sign).collect::<Result<Vec<_>, _>>()?;
+        let nonces = next.nonce..next.nonce + TRANSFERS;
+        let sign = |nonce| Transfer { nonce, ..next }.sign(&key).map_err(|error| Status::internal(error.to_string()));
+        let transactions = nonces.clone().map(sign).collect::<Result<Vec<_>, _>>()?;
         let last = transactions.last().map(|encoded| TransactionId::of(encoded).0.to_vec()).unwrap_or_default();
         submit(&mut ledger, transactions).await?;
         let wait_milliseconds = u32::try_from(REQUEST_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
@@ -219,8 +170,8 @@ async fn send_batches(client: u8, target: &str, notify: impl Fn(Event)) -> Resul
         if !failure.is_empty() {
             return Err(Status::aborted(failure));
         }
-        nonce += TRANSFERS;
-        notify(Event::Applied { nonce });
+        self.connection = Some(Connection { ledger, key, next: Transfer { nonce: nonces.end, ..next } });
+        Ok(nonces)
     }
 }
 

@@ -5,7 +5,6 @@
 //! receipt. Every transaction therefore ends with a receipt.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -14,6 +13,7 @@ use bizra_proto::ceremony::GenesisAccount;
 use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_proto::v1::submit_event::Event;
+use bizra_test_support::payer::{Attempt, Payer, Transport};
 use bizra_transaction::{Address, ChainId, MEMO_MAX_BYTES, TransactionId, Transfer};
 use bytes::Bytes;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
@@ -68,9 +68,6 @@ struct Shared {
     remember: bool,
     /// Receipts that name another height than an earlier one of the same transaction.
     contradictions: Mutex<Vec<String>>,
-    resubmitted: AtomicU64,
-    stopping: AtomicBool,
-    running: AtomicU64,
     pause: Duration,
 }
 
@@ -91,6 +88,7 @@ enum Answer {
 /// The load generator, which runs until [`Traffic::finish`].
 pub(crate) struct Traffic {
     shared: Arc<Shared>,
+    payer: Payer,
 }
 
 /// The first accounts of `bizra-node load`, for a genesis.
@@ -133,22 +131,17 @@ impl Traffic {
             acknowledged: Mutex::default(),
             remember,
             contradictions: Mutex::default(),
-            resubmitted: AtomicU64::new(0),
-            stopping: AtomicBool::new(false),
-            running: AtomicU64::new(accounts as u64),
             pause: Duration::from_secs_f64(accounts as f64 / f64::from(rate.max(1))),
         });
         for (channel, queue) in channels.into_iter().zip(queues) {
             runtime.spawn(stream(channel, queue));
         }
-        for account in 0..accounts {
-            let shared = Arc::clone(&shared);
-            runtime.spawn(async move {
-                send(&shared, account).await;
-                shared.running.fetch_sub(1, Ordering::Relaxed);
-            });
-        }
-        Ok(Self { shared })
+        let payer = Payer::start((0..accounts).map(|index| {
+            // Stagger the accounts.
+            let due = tokio::time::Instant::now() + shared.pause * (index as u32) / (accounts as u32);
+            Account { shared: Arc::clone(&shared), index, node: index % ports.len(), nonce: 0, last_height: 0, due }
+        }));
+        Ok(Self { shared, payer })
     }
 
     /// Sends all further transfers to the address that `recipient` returns for their number, not to other senders.
@@ -170,14 +163,14 @@ impl Traffic {
     }
 
     pub(crate) fn resubmitted(&self) -> u64 {
-        self.shared.resubmitted.load(Ordering::Relaxed)
+        self.payer.tally().failures
     }
 
     /// Stops the load and waits for every account's last receipt. Returns `false` on timeout.
     pub(crate) fn finish(&self, limit: Duration) -> bool {
-        self.shared.stopping.store(true, Ordering::Relaxed);
+        self.payer.stop();
         let deadline = Instant::now() + limit;
-        while self.shared.running.load(Ordering::Relaxed) > 0 {
+        while self.payer.record().running > 0 {
             if Instant::now() > deadline {
                 return false;
             }
@@ -191,46 +184,50 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Runs one account: sends a transfer, waits for its receipt, pauses, and repeats.
-async fn send(shared: &Shared, account: usize) {
-    let Some(key) = shared.keys.get(account) else { return };
-    let recipient = shared
-        .keys
-        .get((account + 1) % shared.keys.len())
-        .map_or([0; 32], |key| VerificationKeyBytes::from(key).into());
-    let mut node = account % shared.streams.len();
-    let (mut nonce, mut last_height) = (0, 0);
-    // Stagger the accounts.
-    tokio::time::sleep(shared.pause * (account as u32) / (shared.keys.len() as u32).max(1)).await;
-    let mut due = tokio::time::Instant::now();
-    while !shared.stopping.load(Ordering::Relaxed) {
-        let number = nonce * shared.keys.len() as u64 + account as u64;
+/// An account for which a receipt confirms a transfer.
+struct Account {
+    shared: Arc<Shared>,
+    index: usize,
+    node: usize,
+    nonce: u64,
+    last_height: u64,
+    due: tokio::time::Instant,
+}
+
+impl Transport for Account {
+    type Payment = Bytes;
+
+    async fn prepare(&mut self) -> Option<Bytes> {
+        let (shared, due) = (&*self.shared, self.due);
+        tokio::time::sleep_until(due).await;
+        let earliest = tokio::time::Instant::now().checked_sub(Duration::from_secs(1)).unwrap_or(due);
+        self.due = due.max(earliest) + shared.pause;
+        let neighbor = Address(VerificationKeyBytes::from(&shared.keys[(self.index + 1) % shared.keys.len()]).into());
+        let number = self.nonce * shared.keys.len() as u64 + self.index as u64;
         let transfer = Transfer {
             chain: shared.chain,
-            nonce,
+            nonce: self.nonce,
             fee: 1,
-            expiry_height: last_height + EXPIRY_BLOCKS,
-            recipient: shared.recipients.get().map_or(Address(recipient), |recipient| recipient(number)),
+            expiry_height: self.last_height + EXPIRY_BLOCKS,
+            recipient: shared.recipients.get().map_or(neighbor, |recipient| recipient(number)),
             amount: 1,
             memo: &MEMO,
         };
-        let Ok(transaction) = transfer.sign(key) else { return };
-        let id = TransactionId::of(&transaction).0;
-        let mut tries = 0_u32;
-        let Final(height, failure) = loop {
-            if let Some(found) = submit(shared, node, transaction.clone()).await {
-                break found;
-            }
-            node = (node + 1) % shared.streams.len();
+        transfer.sign(&shared.keys[self.index]).ok()
+    }
+
+    async fn attempt(&mut self, payment: &Bytes, failures: u32) -> Attempt {
+        let (shared, id) = (&*self.shared, TransactionId::of(payment).0);
+        let mut found = submit(shared, self.node, payment.clone()).await;
+        if found.is_none() {
+            self.node = (self.node + 1) % shared.streams.len();
             // The transaction may be final, with only the receipt lost.
-            if let Some(found) = look_up(shared, node, id).await {
-                break found;
-            }
-            tries += 1;
-            shared.resubmitted.fetch_add(1, Ordering::Relaxed);
-            tokio::time::sleep(RETRY * tries.min(10)).await;
+            found = look_up(shared, self.node, id).await;
+        }
+        let Some(Final(height, failure)) = found else {
+            return Attempt::Failed("no receipt".to_owned(), RETRY * (failures + 1).min(10));
         };
-        let at = Instant::now();
+        let (node, at) = (self.node, Instant::now());
         if !failure.is_empty() {
             // Every account has enough funds and tracks its nonce, so a failure means that its state or the chain's is
             // wrong.
@@ -239,15 +236,13 @@ async fn send(shared: &Shared, account: usize) {
         if shared.remember {
             lock(&shared.acknowledged).push(Acknowledged { id, height, node, at });
         }
-        if let Some(other) = look_up_again(shared, tries, node, id).await.filter(|other| *other != height) {
+        if let Some(other) = look_up_again(shared, failures, node, id).await.filter(|other| *other != height) {
             let what = format!("transaction {} was final at height {height}, then at {other}", hex::encode(id));
             lock(&shared.contradictions).push(what);
         }
-        nonce += 1;
-        last_height = height;
-        due += shared.pause;
-        tokio::time::sleep_until(due).await;
-        due = due.max(tokio::time::Instant::now().checked_sub(Duration::from_secs(1)).unwrap_or(due));
+        self.nonce += 1;
+        self.last_height = height;
+        Attempt::Confirmed(self.nonce - 1..self.nonce)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Helpers shared by the test and benchmark crates: ports, child processes, devnets, HTTP, metrics and waiting.
+//! Helpers shared by tests and benchmarks: ports, child processes, devnets, HTTP, payments, metrics and waiting.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a failed helper fails the test")]
 
 pub mod certificates;
@@ -6,6 +6,7 @@ pub mod devnet;
 pub mod http;
 mod metrics;
 mod paths;
+pub mod payer;
 mod ports;
 pub mod proc;
 mod process;

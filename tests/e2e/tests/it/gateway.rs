@@ -149,15 +149,15 @@ async fn run_scenario(name: &str, rate: u32, few: i32, many: i32) -> Outcome {
             Ok(if more > u64::from(rate) { Ok(()) } else { Err(format!("{more} more")) })
         })
         .await?;
-    let tally = payments.finish(&scenario, VALIDATORS[0]).await?;
+    let (tally, queries) = payments.finish(&scenario, VALIDATORS[0]).await?;
     println!(
         "{} payments finalized exactly once; {} retries; slowest payment {:.2} s; longest query outage {:.2} s",
-        tally.accepted,
-        tally.retries,
-        tally.longest.as_secs_f64(),
-        tally.longest_gap.as_secs_f64()
+        tally.applied,
+        tally.failures,
+        tally.longest_wait.as_secs_f64(),
+        queries.longest_gap.as_secs_f64()
     );
-    assert!(tally.queries_failed * 4 < tally.queries_served, "more than a fifth of the queries failed: {tally:?}");
+    assert!(queries.failed * 4 < queries.served, "more than a fifth of the queries failed: {queries:?}");
     scenario.remove().await
 }
 
