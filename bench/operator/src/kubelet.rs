@@ -9,9 +9,9 @@ use std::{
 };
 
 use bizra_operator::resources::{config_map, genesis, labels, names};
-use bizra_proto::{
-    ceremony::{Genesis, genesis_hash},
-    v1::{NodeStatus, SigningState, SyncState},
+use bizra_test_kubernetes::{
+    identity::{NodeKeys, first_status},
+    pod_status::{keys_reported, running},
 };
 use futures::{StreamExt as _, pin_mut};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
@@ -23,7 +23,7 @@ use kube::{
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
-use crate::{nodes::Nodes, volumes::Volumes};
+use crate::nodes::Nodes;
 
 /// Label of the pods of the Go operator; they have no keys to report.
 pub(crate) const PEER_LABEL: &str = "peer.bizra.io/member";
@@ -34,7 +34,7 @@ const WRITES_MAX: usize = 16;
 pub(crate) struct Kubelet {
     client: Client,
     nodes: Arc<Nodes>,
-    volumes: Volumes,
+    volumes: Mutex<HashMap<String, Arc<NodeKeys>>>,
     writes: Semaphore,
     state: Mutex<State>,
 }
@@ -87,7 +87,7 @@ impl Kubelet {
         let kubelet = Arc::new(Self {
             client,
             nodes,
-            volumes: Volumes::default(),
+            volumes: Mutex::default(),
             writes: Semaphore::new(WRITES_MAX),
             state: Mutex::default(),
         });
@@ -147,7 +147,7 @@ impl Kubelet {
             state.running.insert(uid);
             drop(state);
             let kubelet = Arc::clone(self);
-            tokio::spawn(async move { kubelet.patch(&pod, running(Ipv4Addr::LOCALHOST, None)).await });
+            tokio::spawn(async move { kubelet.patch(&pod, running(&pod, Ipv4Addr::LOCALHOST)).await });
             return;
         };
         let status = pod.status.as_ref();
@@ -178,41 +178,26 @@ impl Kubelet {
             let place = arguments.iter().position(|argument| argument == flag).unwrap();
             arguments[place + 1].clone()
         };
-        let volume = self.volumes.of(&after("--volume-id"));
-        let mut key = container("key", &done(), true);
-        key["state"]["terminated"]["message"] = json!(volume.report(&after("--chain-id")));
-        let waiting = |name| container(name, &json!({"running": {}}), false);
-        let status = match init.get(1) {
-            Some(genesis) => json!({"phase": "Pending", "initContainerStatuses": [key, waiting(&genesis.name)]}),
-            None => json!({"phase": "Running", "initContainerStatuses": [key], "containerStatuses": [waiting("node")]}),
-        };
+        let report = self.volume(&after("--volume-id")).report(&after("--chain-id"));
+        let mut status = keys_reported(pod, &report);
+        if init.len() == 1 {
+            // The node's own container waits for the genesis.
+            status["phase"] = json!("Running");
+        }
         self.patch(pod, status).await;
     }
 
     async fn run(&self, pod: &Pod, network: &str, ready: &Ready) {
-        let volume = self.volumes.of(&pod.annotations()[labels::VOLUME_ID]);
-        let genesis = Genesis::parse(ready.genesis.as_bytes()).unwrap();
-        let name = pod.name_any();
-        let votes = genesis.validators.iter().any(|validator| validator.name == name);
-        let node_status = NodeStatus {
-            node_name: name,
-            version: "0.1.0".to_owned(),
-            chain_id: genesis.chain_id.clone(),
-            genesis_hash: hex::encode(genesis_hash(ready.genesis.as_bytes())),
-            public_key: volume.public_key(),
-            sync_state: SyncState::InSync.into(),
-            signing_state: if votes { SigningState::Allowed } else { SigningState::NotAValidator }.into(),
-            power: u64::from(votes),
-            total_power: genesis.validators.len() as u64,
-            ..NodeStatus::default()
-        };
-        self.nodes.run(node_status, &volume.key, &ready.certificate, &volume.tls_key, &ready.operator_ca);
-        let init = pod.status.as_ref().and_then(|status| status.init_container_statuses.clone());
-        let mut init = serde_json::to_value(init).unwrap();
-        if let Some(genesis) = init.get_mut(1) {
-            genesis["state"] = done();
-        }
-        self.patch(pod, running(address_of(network), Some(init))).await;
+        let volume = self.volume(&pod.annotations()[labels::VOLUME_ID]);
+        let status = first_status(&pod.name_any(), &volume.key, &ready.genesis);
+        self.nodes.run(status, &volume.key, &ready.certificate, &volume.tls_key, &ready.operator_ca);
+        self.patch(pod, running(pod, address_of(network))).await;
+    }
+
+    /// Returns the keys on the volume of a PVC, and creates them on first use.
+    fn volume(&self, claim_uid: &str) -> Arc<NodeKeys> {
+        let mut volumes = self.volumes.lock().unwrap();
+        Arc::clone(volumes.entry(claim_uid.to_owned()).or_insert_with(|| Arc::new(NodeKeys::new(claim_uid))))
     }
 
     /// Patches the status of a pod. A pod that was deleted in the meantime is ignored.
@@ -226,28 +211,4 @@ impl Kubelet {
             Err(error) => panic!("the status of pod {} cannot be written: {error}", pod.name_any()),
         }
     }
-}
-
-fn done() -> Value {
-    json!({"terminated": {"exitCode": 0}})
-}
-
-fn container(name: &str, state: &Value, ready: bool) -> Value {
-    json!({
-        "name": name, "state": state, "started": ready, "ready": ready, "restartCount": 0,
-        "image": "localhost/bizra:dev", "imageID": "",
-    })
-}
-
-/// Returns the status of a pod whose node is running.
-fn running(address: Ipv4Addr, init: Option<Value>) -> Value {
-    let mut status = json!({
-        "phase": "Running", "podIP": address, "podIPs": [{"ip": address}],
-        "containerStatuses": [container("node", &json!({"running": {}}), true)],
-        "conditions": [{"type": "Ready", "status": "True"}],
-    });
-    if let Some(init) = init {
-        status["initContainerStatuses"] = init;
-    }
-    status
 }

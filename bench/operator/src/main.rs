@@ -18,7 +18,6 @@ mod nodes;
 mod process;
 mod report;
 mod run;
-mod volumes;
 
 use std::path::{Path, PathBuf};
 

@@ -18,9 +18,8 @@ use bizra_proto::v1::{
     GetStatusRequest, GetStatusResponse, NodeStatus, ProveKeyRequest, ProveKeyResponse,
     admin_server::{Admin, AdminServer},
 };
-use bizra_simplex::types::Digest;
-use bizra_transaction::{Address, KeyProof};
-use ed25519_zebra::{SigningKey, VerificationKeyBytes};
+use bizra_test_kubernetes::identity::prove_key;
+use ed25519_zebra::SigningKey;
 use futures::{StreamExt as _, stream};
 use rustls::{
     RootCertStore, ServerConfig,
@@ -208,13 +207,6 @@ impl Admin for AdminService {
         request: tonic::Request<ProveKeyRequest>,
     ) -> Result<tonic::Response<ProveKeyResponse>, tonic::Status> {
         let TargetNode(node) = request.extensions().get::<TargetNode>().expect("every connection is to a node").clone();
-        let owner = Address(request.into_inner().owner.try_into().expect("operators send an address"));
-        let signature = node.key.sign(&KeyProof::message(owner, 0, Digest::default()));
-        Ok(tonic::Response::new(ProveKeyResponse {
-            public_key: <[u8; 32]>::from(VerificationKeyBytes::from(&node.key)).to_vec(),
-            height: 0,
-            block: vec![0; 32],
-            signature: signature.to_bytes().to_vec(),
-        }))
+        Ok(tonic::Response::new(prove_key(&node.key, request.get_ref(), 0)))
     }
 }

@@ -8,8 +8,8 @@ use std::{
 
 use bizra_operator::certificates::{CertificateFacts, inspect};
 use bizra_proto::{
-    ceremony::{KeyReport, genesis_hash, prove_possession},
-    v1::{NodeStatus, ProveKeyRequest, ProveKeyResponse},
+    ceremony::{GenesisFile, KeyReport, genesis_hash, prove_possession},
+    v1::{NodeStatus, ProveKeyRequest, ProveKeyResponse, SigningState, SyncState},
 };
 use bizra_simplex::{Protocol, types::Digest};
 use bizra_transaction::{Address, KeyProof};
@@ -49,6 +49,26 @@ impl NodeKeys {
 /// The public half of a consensus key.
 pub fn public_key(key: &SigningKey) -> [u8; 32] {
     VerificationKeyBytes::from(key).into()
+}
+
+/// The status of a node that has started with this genesis file. Each validator has a power of 1.
+pub fn first_status(name: &str, key: &SigningKey, file: &str) -> NodeStatus {
+    let GenesisFile { genesis, policy } = GenesisFile::parse(file.as_bytes()).unwrap();
+    let is_validator = genesis.validators.iter().any(|validator| validator.name == name);
+    NodeStatus {
+        node_name: name.to_owned(),
+        version: "0.1.0".to_owned(),
+        chain_id: genesis.chain_id,
+        genesis_hash: hex::encode(genesis_hash(file.as_bytes())),
+        public_key: hex::encode(public_key(key)),
+        sync_state: SyncState::InSync.into(),
+        signing_state: if is_validator { SigningState::Allowed } else { SigningState::NotAValidator }.into(),
+        power: u64::from(is_validator),
+        total_power: genesis.validators.len() as u64,
+        protocol_version: genesis.parameters.protocol_version,
+        policy: Some(policy.into()),
+        ..NodeStatus::default()
+    }
 }
 
 /// A proof of the key over the block at this height. All simulated blocks have the default digest.

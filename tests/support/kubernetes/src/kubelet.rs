@@ -11,7 +11,7 @@ use std::{
 
 use bizra_operator::resources::quantity;
 use bizra_proto::{
-    ceremony::{GenesisFile, genesis_hash},
+    ceremony::genesis_hash,
     v1::{
         GetStatusRequest, GetStatusResponse, NodeStatus, ProveKeyRequest, ProveKeyResponse, SigningState, SyncState,
         admin_server::{Admin, AdminServer},
@@ -35,7 +35,10 @@ use serde_json::{Value, json};
 use tokio::{sync::Notify, task::JoinHandle};
 use tonic::transport::server::Router;
 
-use crate::identity::{NodeKeys, admin_server, next_address, prove_key, public_key};
+use crate::{
+    identity::{NodeKeys, admin_server, first_status, next_address, prove_key},
+    pod_status::{crashed, keys_reported, running, waiting},
+};
 
 /// A kubelet for the pods of one namespace.
 pub struct Kubelet {
@@ -79,10 +82,10 @@ pub enum Fault {
 
 impl Fault {
     /// The pod's status if this fault makes the node exit, which it then does at every start.
-    fn crash(self) -> Option<Value> {
+    fn crash(self, pod: &Pod) -> Option<Value> {
         match self {
-            Self::Corrupt => Some(crashed(13, CORRUPT)),
-            Self::Keyless => Some(crashed(14, KEYLESS)),
+            Self::Corrupt => Some(crashed(pod, 13, CORRUPT)),
+            Self::Keyless => Some(crashed(pod, 14, KEYLESS)),
             Self::Stuck => None,
         }
     }
@@ -215,22 +218,15 @@ impl Kubelet {
                 self.resets.lock().unwrap().push((name.clone(), arguments.clone()));
             }
             let report = self.report(&volume_id, &arguments[4]);
-            let mut status = status("Pending", &report, &json!({"running": {}}), None);
             let init = pod.spec.as_ref().unwrap().init_containers.as_ref().unwrap();
-            if init.iter().all(|container| container.name != "genesis") {
-                status["initContainerStatuses"].as_array_mut().unwrap().pop();
-                status["containerStatuses"] = json!([container("node", &json!({"running": {}}), false)]);
-                status["containerStatuses"][0]["started"] = json!(false);
-            }
             if let Some(reset) = init.iter().find(|container| container.name == "reset") {
                 self.faults.lock().unwrap().remove(&name);
                 self.resets.lock().unwrap().push((name.clone(), reset.args.clone().unwrap()));
-                status["initContainerStatuses"].as_array_mut().unwrap().push(container("reset", &done(), true));
             }
-            return patch(pods, pod, status).await;
+            return patch(pods, pod, keys_reported(pod, &report)).await;
         }
         let fault = self.faults.lock().unwrap().get(&name).copied();
-        if let Some(status) = fault.and_then(Fault::crash) {
+        if let Some(status) = fault.and_then(|fault| fault.crash(pod)) {
             servers.remove(&pod.uid().unwrap());
             return patch(pods, pod, status).await;
         }
@@ -239,8 +235,7 @@ impl Kubelet {
         }
         let image = pod.spec.as_ref().unwrap().containers[0].image.clone().unwrap();
         if image.ends_with(":broken") {
-            let waiting = json!({"waiting": {"reason": "ErrImagePull", "message": "no such image"}});
-            return patch(pods, pod, status("Pending", "", &done(), Some((&waiting, None)))).await;
+            return patch(pods, pod, waiting(pod, "ErrImagePull", "no such image")).await;
         }
         let network = &pod.labels()["bizra.io/network"];
         let genesis = seen.maps.get(&format!("{network}-genesis")).and_then(|data| data.get("genesis.json"));
@@ -253,37 +248,21 @@ impl Kubelet {
             // A pod that was listed just before its deletion can be paired with the PVC of its successor.
             let Some(volume) = volumes.get_mut(&volume_id) else { return Ok(()) };
             assert!(volume.pinned.as_ref().is_none_or(|pinned| *pinned == hash), "{name} was given another genesis");
-            volume.pinned = Some(hash.clone());
+            volume.pinned = Some(hash);
             (volume.key, volume.tls_key.serialize_pem())
         };
         let failure = self.failures.lock().unwrap().get(&name).cloned();
         if let Some((code, message)) = failure {
-            return patch(pods, pod, crashed(code, &message)).await;
+            return patch(pods, pod, crashed(pod, code, &message)).await;
         }
         let address = next_address();
-        let GenesisFile { genesis, policy } = GenesisFile::parse(genesis.as_bytes()).unwrap();
-        let is_validator = genesis.validators.iter().any(|validator| validator.name == name);
-        let reported = NodeStatus {
-            node_name: name.clone(),
-            version: "0.1.0".to_owned(),
-            chain_id: genesis.chain_id,
-            genesis_hash: hash,
-            public_key: hex::encode(public_key(&key)),
-            sync_state: SyncState::InSync.into(),
-            signing_state: if is_validator { SigningState::Allowed } else { SigningState::NotAValidator }.into(),
-            power: u64::from(is_validator),
-            total_power: 4,
-            protocol_version: genesis.parameters.protocol_version,
-            policy: Some(policy.into()),
-            ..NodeStatus::default()
-        };
+        let reported = NodeStatus { total_power: 4, ..first_status(&name, &key, &genesis) };
         let started = Started { reported, key, tls_key, address, certificates, stop: Arc::default() };
         let Some(router) = self.prepare(&started) else { return Ok(()) };
         let uid = pod.uid().unwrap();
         self.started.lock().unwrap().insert(uid.clone(), started.clone());
         servers.insert(uid, serve(router, &started));
-        let running = json!({"running": {}});
-        patch(pods, pod, status("Running", "", &done(), Some((&running, Some(address))))).await
+        patch(pods, pod, running(pod, address)).await
     }
 
     /// Serves the new certificates when they change, as real nodes do without a restart.
@@ -375,16 +354,6 @@ fn serve(router: Router, started: &Started) -> AbortOnDrop {
 const CORRUPT: &str = r#"{"reason":"DatabaseCorrupt","message":"the database is damaged"}"#;
 const KEYLESS: &str = r#"{"reason":"SigningRecordRefused","message":"there is no signer folder"}"#;
 
-/// Returns the status of a pod in a crash loop.
-fn crashed(code: i32, message: &str) -> Value {
-    let last = json!({"waiting": {"reason": "CrashLoopBackOff", "message": "back-off"}});
-    let mut status = status("Pending", "", &done(), Some((&last, None)));
-    let container = &mut status["containerStatuses"][0];
-    container["restartCount"] = json!(5);
-    container["lastState"] = json!({"terminated": {"exitCode": code, "message": message, "reason": "Error"}});
-    status
-}
-
 /// Returns a stream that yields whenever an object of this kind changes.
 fn changes<K>(api: &Api<K>) -> BoxStream<'static, ()>
 where
@@ -393,46 +362,7 @@ where
     watcher(api.clone(), watcher::Config::default()).default_backoff().map(drop).boxed()
 }
 
-fn done() -> Value {
-    json!({"terminated": {"exitCode": 0}})
-}
-
-fn container(name: &str, state: &Value, ready: bool) -> Value {
-    json!({
-        "name": name, "state": state, "ready": ready, "restartCount": 0,
-        "image": "localhost/bizra:dev", "imageID": "",
-    })
-}
-
-/// Builds a pod status. If `report` is empty, the pod keeps its current key report.
-fn status(phase: &str, report: &str, genesis: &Value, node: Option<(&Value, Option<Ipv4Addr>)>) -> Value {
-    let mut key = done();
-    key["terminated"]["message"] = json!(report);
-    let mut status = json!({"phase": phase});
-    if !report.is_empty() {
-        status["initContainerStatuses"] = json!([container("key", &key, true), container("genesis", genesis, false)]);
-    }
-    if let Some((state, address)) = node {
-        let running = address.is_some();
-        status["containerStatuses"] = json!([container("node", state, running)]);
-        status["genesisDone"] = json!(true);
-        if let Some(address) = address {
-            status["podIP"] = json!(address);
-            status["podIPs"] = json!([{"ip": address}]);
-            status["conditions"] = json!([{"type": "Ready", "status": "True"}]);
-        }
-    }
-    status
-}
-
-async fn patch(pods: &Api<Pod>, pod: &Pod, mut status: Value) -> Result<(), kube::Error> {
-    if status.as_object_mut().unwrap().remove("genesisDone").is_some() {
-        let mut init = serde_json::to_value(&pod.status.as_ref().unwrap().init_container_statuses).unwrap();
-        if let Some(second) = init.get_mut(1) {
-            second["state"] = done();
-        }
-        status["initContainerStatuses"] = init;
-    }
+async fn patch(pods: &Api<Pod>, pod: &Pod, status: Value) -> Result<(), kube::Error> {
     // As with a real kubelet, the UID keeps this status off a successor that has the same name.
     let patch = Patch::Merge(json!({"metadata": {"uid": pod.uid()}, "status": status}));
     pods.patch_status(&pod.name_any(), &PatchParams::default(), &patch).await.map(drop)

@@ -5,4 +5,5 @@ pub mod cluster;
 pub mod identity;
 pub mod incidents;
 pub mod kubelet;
+pub mod pod_status;
 pub mod scenario;
