@@ -9,6 +9,7 @@ use std::{
 };
 
 use bizra_operator::resources::{config_map, genesis, labels, names};
+use bizra_proto::v1::NodeStatus;
 use bizra_test_kubernetes::{
     identity::{NodeKeys, first_status},
     pod_status::{keys_reported, running},
@@ -190,6 +191,8 @@ impl Kubelet {
     async fn run(&self, pod: &Pod, network: &str, ready: &Ready) {
         let volume = self.volume(&pod.annotations()[labels::VOLUME_ID]);
         let status = first_status(&pod.name_any(), &volume.key, &ready.genesis);
+        // The benchmark does not cover governance.
+        let status = NodeStatus { protocol_version: 0, policy: None, ..status };
         self.nodes.run(status, &volume.key, &ready.certificate, &volume.tls_key, &ready.operator_ca);
         self.patch(pod, running(pod, address_of(network))).await;
     }
