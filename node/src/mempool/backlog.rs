@@ -26,8 +26,9 @@ pub(super) const SENDER_SHARE_MIN: usize = 32;
 /// Target wait for finality of the last transaction in the window, unless the network itself is slower.
 const WINDOW_TARGET: Duration = Duration::from_millis(250);
 
-/// Period over which the rate for the window is measured.
-const WINDOW_PERIOD: Duration = Duration::from_millis(500);
+/// The rate for the window is measured over this many target waits. One block can finalize a whole window, so a shorter
+/// period would overestimate the rate, and the window would grow without limit.
+const TARGETS_PER_PERIOD: u32 = 2;
 
 /// Minimum size of the window.
 pub(super) const WINDOW_MIN: usize = 1_024;
@@ -77,7 +78,11 @@ pub(super) struct Backlog {
 
 impl Backlog {
     pub(super) fn new(now: Instant) -> Self {
-        Self { slow: Rate::new(WAIT_TARGET, now), fast: Rate::new(WINDOW_PERIOD, now), idle_latency: None }
+        Self {
+            slow: Rate::new(WAIT_TARGET, now),
+            fast: Rate::new(WINDOW_TARGET * TARGETS_PER_PERIOD, now),
+            idle_latency: None,
+        }
     }
 
     /// Counts one finalized transaction of this weight.
@@ -86,10 +91,15 @@ impl Backlog {
         self.fast.record(weight, now);
     }
 
-    /// Records the time to finality of a transaction that entered an empty window. The estimate rises slowly, so that
-    /// one stall does not widen the window.
-    pub(super) fn record_idle_latency(&mut self, latency: Duration) {
-        self.idle_latency = Some(self.idle_latency.map_or(latency, |known| latency.min(known + known / 4)));
+    /// Records the time to finality of a transaction that entered an empty window of this size.
+    ///
+    /// The estimate rises slowly, so that one stall does not widen the window. It rises only at the minimum window,
+    /// because the time includes the work on the rest of the window, and would feed back into its size.
+    pub(super) fn record_idle_latency(&mut self, latency: Duration, window: usize) {
+        let highest = |known: Duration| if window > WINDOW_MIN { known } else { known + known / 4 };
+        let latency = self.idle_latency.map_or(latency, |known| latency.min(highest(known)));
+        self.idle_latency = Some(latency);
+        self.fast.period = (latency * 2).clamp(WINDOW_TARGET, WAIT_TARGET) * TARGETS_PER_PERIOD;
     }
 
     /// The current backlog limit.
@@ -99,9 +109,7 @@ impl Backlog {
 
     /// The current size of the window. It grows while transactions are finalized faster than the target.
     pub(super) fn window(&mut self, now: Instant) -> usize {
-        let target = (self.idle_latency.unwrap_or_default() * 2).clamp(WINDOW_TARGET, WAIT_TARGET);
-        let size = self.fast.per_period(now) as u128 * target.as_millis() / WINDOW_PERIOD.as_millis();
-        (size as usize).max(WINDOW_MIN)
+        (self.fast.per_period(now) / TARGETS_PER_PERIOD as usize).max(WINDOW_MIN)
     }
 
     /// The current limit on first transactions. Those beyond the window keep it full while more are checked.
@@ -188,7 +196,7 @@ mod tests {
         for milliseconds in [50, 200, 700] {
             let (mut now, latency) = (Instant::now(), Duration::from_millis(milliseconds));
             let mut backlog = Backlog::new(now);
-            backlog.record_idle_latency(latency);
+            backlog.record_idle_latency(latency, WINDOW_MIN);
             let capacity = 40 * milliseconds as usize;
             for _ in 0..20 {
                 let count = backlog.window(now).min(capacity);
@@ -197,6 +205,39 @@ mod tests {
             }
             let window = backlog.window(now);
             assert!((capacity..=10_000.max(capacity * 3)).contains(&window), "{window} at {latency:?}");
+        }
+    }
+
+    /// Overloads a network whose idle latency was 50 ms. Each block finalizes everything that is pending, after `delay`
+    /// and `cost` for each transaction. Returns the last window, and the longest time to finality.
+    fn overload(delay: Duration, cost: Duration) -> (usize, Duration) {
+        let (mut now, mut longest) = (Instant::now(), Duration::ZERO);
+        let mut backlog = Backlog::new(now);
+        backlog.record_idle_latency(Duration::from_millis(50), WINDOW_MIN);
+        for _ in 0..100 {
+            let (window, count) = (backlog.window(now), backlog.firsts_limit(now).min(BACKLOG_MAX));
+            let latency = delay + cost * count as u32;
+            now += latency;
+            longest = longest.max(latency);
+            backlog.record_idle_latency(latency, window);
+            finalize(&mut backlog, count, now);
+        }
+        (backlog.window(now), longest)
+    }
+
+    #[test]
+    fn the_time_to_finality_stays_short_under_lasting_overload() {
+        for microseconds in [25, 100, 250] {
+            let (_, longest) = overload(Duration::from_millis(50), Duration::from_micros(microseconds));
+            assert!(longest < Duration::from_secs(1), "{longest:?} at {microseconds} µs per transaction");
+        }
+    }
+
+    #[test]
+    fn the_window_recovers_if_the_network_becomes_slower_during_an_overload() {
+        for milliseconds in [300, 700] {
+            let (window, _) = overload(Duration::from_millis(milliseconds), Duration::from_micros(25));
+            assert!(window > 2 * WINDOW_MIN, "{window} at {milliseconds} ms");
         }
     }
 

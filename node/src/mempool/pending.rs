@@ -59,8 +59,8 @@ pub(super) struct PendingSet {
     in_window: usize,
     /// The weight of the first entries, by route.
     firsts: [usize; 2],
-    /// The last transaction that entered an empty window.
-    probe: Option<TransactionId>,
+    /// The last transaction that entered an empty window, and the size of that window.
+    probe: Option<(TransactionId, usize)>,
     queue: FairQueue,
     /// Transactions that a block skipped as too early, by sender and nonce.
     parked: HashMap<Address, BTreeMap<u64, Outgoing>>,
@@ -129,7 +129,7 @@ impl PendingSet {
         self.entries.insert(id, Pending { validated, since: now, in_window: true, is_first, sinks });
         self.senders.insert(sender, nonce, id, fee, weight);
         if self.in_window == 0 && self.queue.is_empty() {
-            self.probe = Some(id);
+            self.probe = Some((id, self.backlog.window(now)));
         }
         self.firsts[validated.route as usize] += weight * usize::from(is_first);
         self.weight += weight;
@@ -281,8 +281,8 @@ impl PendingSet {
     ) -> Option<Duration> {
         let pending = self.remove(&receipt.id, nonce_used);
         let took = pending.as_ref().map(|pending| now.saturating_duration_since(pending.since));
-        if let Some(took) = took.filter(|_| self.probe == Some(receipt.id)) {
-            self.backlog.record_idle_latency(took);
+        if let Some((took, (_, window))) = took.zip(self.probe.filter(|(id, _)| *id == receipt.id)) {
+            self.backlog.record_idle_latency(took, window);
         }
         if let Some(pending) = pending {
             self.backlog.record_finalized(pending.validated.weight, now);
