@@ -38,7 +38,7 @@ pub(super) struct Costs {
     /// What is left for these charges.
     spare: u64,
     /// The entries that the ledger can still take, if it reports them.
-    room: Option<u64>,
+    free_entries: Option<u64>,
 }
 
 impl Checks<'_> {
@@ -49,7 +49,7 @@ impl Checks<'_> {
         if plan.new_rows().next().is_none() {
             return Ok(Costs::default());
         }
-        self.authority().await?;
+        self.signing_keys().await?;
         // In this order, a payment that is applied in between is not counted against the balance twice.
         let (balance, sender) = (self.balance().await?, client.account(keys.sender).await?);
         let is_due = |state: &State| match state {
@@ -76,12 +76,12 @@ impl Checks<'_> {
         let capacity = chain.capacity.as_ref().and_then(|capacity| Capacity::try_from(capacity).ok());
         let capacity = capacity.unwrap_or_default();
         let entry = if asset.is_some() { capacity.entry_price.get() } else { capacity.account_charge() };
-        let room = chain.entries.map(|used| capacity.entries_max.get().saturating_sub(used));
-        Ok(Costs { fees, entry, spare: sender.balance - needed, room })
+        let free_entries = chain.entries.map(|used| capacity.entries_max.get().saturating_sub(used));
+        Ok(Costs { fees, entry, spare: sender.balance - needed, free_entries })
     }
 
     /// A stored payment with too few signatures would hold up all later ones.
-    async fn authority(&self) -> Result<(), CliError> {
+    async fn signing_keys(&self) -> Result<(), CliError> {
         for account in BTreeSet::from([self.keys.account, self.keys.sender]) {
             let list = current_keys(self.client, account).await?;
             if !list.accepts(&self.keys.signers()) {
@@ -118,8 +118,8 @@ impl Checks<'_> {
             progress(format_args!("checking {} recipients", rows.len()));
         }
         let is_short = |recipients: usize| costs.entry.saturating_mul(recipients as u64) > costs.spare;
-        let lacks_room = |recipients: usize| costs.room.is_some_and(|room| recipients as u64 > room);
-        let must_count = is_short(rows.len()) || lacks_room(rows.len());
+        let exceeds_capacity = |recipients: usize| costs.free_entries.is_some_and(|free| recipients as u64 > free);
+        let must_count = is_short(rows.len()) || exceeds_capacity(rows.len());
         let asset = self.asset.map(|asset| (self.plan.currency.id, asset));
         let review = |(number, entered): (usize, Entered)| async move {
             let is_new = must_count && self.is_new(entered.address).await?;
@@ -138,7 +138,7 @@ impl Checks<'_> {
             warnings.extend(found.iter().map(|warning| format!("row {number}: {warning}")));
             new += usize::from(is_new);
         }
-        if lacks_room(new) {
+        if exceeds_capacity(new) {
             let warning = "rows may fail with AccountLimitReached: the ledger has no room for all new recipients; ask \
                            the validators' owners to vote for a higher limit";
             warnings.insert(0, warning.to_owned());
