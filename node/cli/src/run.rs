@@ -46,7 +46,7 @@ pub struct RunCommand {
     #[arg(long, value_name = "VERSION", env = "BIZRA_PROTOCOL_VERSION_LIMIT")]
     pub protocol_version_limit: Option<u32>,
     /// As a full node, verify the signatures of new transactions instead of relying on the validators' certificates, as
-    /// validators and archives do. A node that is catching up still relies on the certificates.
+    /// validators and archives do. Transactions that arrive after their block is finalized are not verified.
     #[arg(long, env = "BIZRA_VERIFY_TRANSACTIONS")]
     pub verify_transactions: bool,
     /// Wait until the genesis file and valid certificates exist, instead of exiting. Requests to the monitoring port
