@@ -8,8 +8,6 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 SUITES = ("tests/", "bench/", "operator/tests/")
 HARNESSES = ("tests/support/", "tests/hostile/")
-# The library of bizra-bench has only the statistics of paired measurements.
-ALLOWED = {("bizra-bench-services", "bizra-bench")}
 
 
 def is_suite(path: str) -> bool:
@@ -27,7 +25,7 @@ def main() -> None:
         for dependency in package["dependencies"]
         if "path" in dependency and is_suite(dependency["path"])
     }
-    problems = [f"{user} depends on {suite}; move shared code to tests/support" for user, suite in imports - ALLOWED]
+    problems = [f"{user} depends on {suite}; move shared code to tests/support" for user, suite in imports]
     sys.exit("\n".join(sorted(problems)) or None)
 
 

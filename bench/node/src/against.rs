@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use bizra_bench::pairs::difference;
+use bizra_test_support::pairs::difference;
 
 use crate::load::Run;
 use crate::nodes::{Nodes, launcher};

@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bizra_bench::pairs::ratios;
+use bizra_test_support::pairs::ratios;
 use clap::ValueEnum;
 use serde_json::json;
 

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use bizra_bench::pairs::difference;
+use bizra_test_support::pairs::difference;
 use serde_json::json;
 
 use crate::load::{Run, load_command};

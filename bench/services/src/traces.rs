@@ -12,9 +12,9 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Child, ChildStderr, Stdio};
 use std::time::{Duration, Instant};
 
-use bizra_bench::pairs::difference;
 use bizra_test_services::Chain;
 use bizra_test_services::monitoring::Jaeger;
+use bizra_test_support::pairs::difference;
 use rustix::process::{Pid, Signal, kill_process};
 
 /// Transactions per second, offered for one second. This must exceed what the machine can finalize.

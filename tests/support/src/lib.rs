@@ -5,6 +5,7 @@ pub mod certificates;
 pub mod devnet;
 pub mod http;
 mod metrics;
+pub mod pairs;
 mod paths;
 pub mod payer;
 mod ports;

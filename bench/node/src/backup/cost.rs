@@ -3,7 +3,7 @@
 
 use std::net::Ipv4Addr;
 
-use bizra_bench::pairs::difference;
+use bizra_test_support::pairs::difference;
 use bizra_test_support::s3::S3;
 use serde_json::json;
 

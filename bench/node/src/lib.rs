@@ -1,3 +1,0 @@
-//! Statistics shared by the benchmarks.
-
-pub mod pairs;
