@@ -8,8 +8,8 @@ use bizra_e2e::{
 };
 use serde_json::json;
 
-/// The runbook's blocks: stop, export the seed, sign, start.
-fn runbook() -> [Vec<String>; 4] {
+/// The runbook's blocks: stop, draft for a consortium, export the seed, sign, start.
+pub(crate) fn runbook() -> [Vec<String>; 5] {
     commands(&fs::read_to_string(from_root("docs/runbooks/mass-loss.md")).unwrap()).try_into().unwrap()
 }
 
@@ -25,6 +25,7 @@ pub(crate) fn restart_chain(scenario: &Scenario) {
     shell.run(&format!("cd {} && export KUBECONFIG=$PWD/kubeconfig", work.display()));
     shell.run(&format!("kubectl config set-context --current --namespace {}", scenario.namespace));
 
+    shell.run("NETWORK=demo");
     let [stop, ..] = runbook();
     let mut printed = String::new();
     for command in stop {
@@ -43,10 +44,11 @@ pub(crate) fn sign_and_start(shell: &mut Shell, namespace: &str, printed: &str, 
     // The page says to use the next number and to append it.
     let name = format!("demo-restart-{}", restarts.len() + 1);
     restarts.push(name.clone());
-    let [_, export, sign, start] = runbook();
+    shell.run("NETWORK=demo");
+    let [_, _, export, sign, start] = runbook();
     for command in [export, sign, start].concat() {
         let command = command.replace("namespace=default", &format!("namespace={namespace}"));
-        let command = command.replace(r#"["demo-restart-1"]"#, &json!(restarts).to_string());
-        shell.run(&command.replace("configmap demo-restart-1", &format!("configmap {name}")));
+        let command = command.replace(r#"["'$NETWORK'-restart-1"]"#, &json!(restarts).to_string());
+        shell.run(&command.replace("configmap $NETWORK-restart-1", &format!("configmap {name}")));
     }
 }

@@ -2,9 +2,16 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Outcome, check_limit, consortium::Consortium};
+use super::{Outcome, check_limit, consortium::Consortium, member::Member};
 
 const RECOVERY_MAX: Duration = Duration::from_mins(15);
+
+/// Copies the restart document from the directory of `sender` into the member's own.
+fn receive_document(member: &mut Member, sender: &str) {
+    if sender != member.name {
+        member.shell.run(&format!("cp ../{sender}/bizra-recover-{sender}/restart.json bizra-recover-$NETWORK/"));
+    }
+}
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "creates six clusters; make test-all runs it"]
@@ -22,6 +29,7 @@ async fn the_members_restart_a_chain_that_has_lost_two_clusters() -> Outcome {
     let Consortium { members, page, .. } = &mut chain;
     let names: Vec<&str> = members.iter().map(|member| member.name).collect();
     for member in members.iter_mut() {
+        member.shell.run("NETWORK=$MEMBER");
         let printed = member.run(&page.survey);
         assert!(!printed.contains("recover draft --genesis"), "one member's draft would omit the others: {printed}");
     }
@@ -29,17 +37,18 @@ async fn the_members_restart_a_chain_that_has_lost_two_clusters() -> Outcome {
         members[0].receive(&format!("bizra-recover-{name}"), name);
     }
     members[0].run(&page.draft);
-    let shown = members[0].shell.run("bizra-node recover show --document restart.json --genesis genesis.json -o json");
+    let shown = members[0].shell.run(&format!("{} -o json", page.sign[0]));
     let hash = &shown.split_once(r#""hash": ""#).unwrap().1[..64];
     // Three of the four owners sign, one after the other.
     let mut holder = names[0];
     for member in &mut members[..3] {
-        member.receive("restart.json", std::mem::replace(&mut holder, member.name));
+        receive_document(member, holder);
+        holder = member.name;
         member.shell.run(&format!("HASH={hash}"));
         member.run(&page.sign);
     }
     for member in members.iter_mut() {
-        member.receive("restart.json", holder);
+        receive_document(member, holder);
         member.run(&page.resume);
     }
     for member in members.iter_mut() {
