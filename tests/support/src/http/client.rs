@@ -73,21 +73,21 @@ impl Client {
         body: impl Into<Bytes>,
     ) -> Result<Answer, String> {
         let begun = Instant::now();
-        let (sender, answer) = self.send(method, path, headers, body.into()).await?;
+        let request = self.request(method, path, headers, body.into());
+        let (sender, answer) = self.send(request).await?;
         let (head, body) = answer.into_parts();
         let body = String::from_utf8_lossy(&body.collect().await.map_err(error_text)?.to_bytes()).into_owned();
         self.sender = Some(sender);
         Ok(Answer { status: head.status.as_u16(), headers: head.headers, body, took: begun.elapsed() })
     }
 
-    /// Returns the connection, which is busy until the body has been read, and the response.
-    pub(super) async fn send(
-        &mut self,
+    pub(super) fn request(
+        &self,
         method: Method,
         path: &str,
         headers: &[(&str, &str)],
         body: Bytes,
-    ) -> Result<(SendRequest<Full<Bytes>>, Response<Incoming>), String> {
+    ) -> Request<Full<Bytes>> {
         let mut request = Request::builder().method(method).uri(path).header("host", "localhost");
         if let Some(token) = &self.token {
             request = request.header("authorization", format!("Bearer {token}"));
@@ -95,7 +95,14 @@ impl Client {
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        let request = request.body(Full::new(body)).unwrap();
+        request.body(Full::new(body)).unwrap()
+    }
+
+    /// Returns the connection, which is busy until the body has been read, and the response.
+    pub(super) async fn send(
+        &mut self,
+        request: Request<Full<Bytes>>,
+    ) -> Result<(SendRequest<Full<Bytes>>, Response<Incoming>), String> {
         let mut sender = if let Some(sender) = self.sender.take().filter(|sender| !sender.is_closed()) {
             sender
         } else {

@@ -6,15 +6,21 @@
 mod client;
 
 use std::net::Ipv4Addr;
+use std::sync::{LazyLock, mpsc};
 use std::time::Duration;
 
 use http_body_util::BodyExt as _;
 use hyper::Method;
+use tokio::runtime::{Builder, Runtime};
 
 pub use client::{Answer, Client};
 
 /// How long the server may be silent. This limit only detects a hang.
 const READ_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Runs the requests of all blocking functions.
+static RUNTIME: LazyLock<Runtime> =
+    LazyLock::new(|| Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap());
 
 /// Sends a GET request.
 pub fn get(port: u16, path: &str) -> Option<(u16, String)> {
@@ -47,18 +53,19 @@ fn exchange(
     let mut client = Client::new((Ipv4Addr::LOCALHOST, port).into(), None);
     let mut headers = headers.to_vec();
     headers.push(("connection", "close"));
-    let request = client.send(method, path, &headers, body.to_vec().into());
+    let request = client.request(method, path, &headers, body.to_vec().into());
     let read = async move {
-        let (_connection, mut response) = tokio::time::timeout(timeout, request).await.ok()?.ok()?;
+        let (_connection, mut response) = tokio::time::timeout(timeout, client.send(request)).await.ok()?.ok()?;
         let mut received = Vec::new();
         while let Some(frame) = tokio::time::timeout(timeout, response.body_mut().frame()).await.ok()? {
             received.extend_from_slice(&frame.ok()?.into_data().unwrap_or_default());
         }
         Some((response.status().as_u16(), String::from_utf8(received).ok()?))
     };
-    // The caller's thread may belong to a runtime, and runtimes cannot be nested.
-    let run = move || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(read);
-    std::thread::scope(|scope| scope.spawn(run).join().unwrap())
+    // `block_on` would panic if the caller's thread belongs to another runtime.
+    let (sender, result) = mpsc::channel();
+    RUNTIME.spawn(async move { sender.send(read.await) });
+    result.recv().unwrap()
 }
 
 #[cfg(test)]
