@@ -47,7 +47,8 @@ pub struct Queries {
 
 /// Handles to the running payers and the reader.
 pub struct Payments {
-    payer: Payer,
+    /// The paying accounts. A payment counts once it is accepted.
+    pub payer: Payer,
     queries: Arc<Mutex<Queries>>,
     reader: JoinHandle<()>,
 }
@@ -81,18 +82,13 @@ impl Payments {
         Ok(Self { payer, queries, reader })
     }
 
-    /// Number of payments accepted so far.
-    pub fn accepted(&self) -> u64 {
-        self.payer.tally().applied
-    }
-
     /// Stops each payer after its current payment, and checks on this node that every payment was finalized exactly
     /// once.
     pub async fn finish(mut self, scenario: &Scenario, node: &str) -> Result<(Tally, Queries), ScenarioError> {
         self.payer.finish().await.map_err(|error| ScenarioError::Unexpected(error.to_string()))?;
         self.reader.abort();
         let queries = *self.queries.lock().unwrap_or_else(PoisonError::into_inner);
-        let (tally, rejections) = (self.payer.tally(), self.payer.record().rejections);
+        let (tally, rejections) = (self.payer.tally(), self.payer.rejections());
         if !rejections.is_empty() {
             return Err(ScenarioError::Unexpected(format!("payments were rejected: {}", rejections.join("; "))));
         }

@@ -7,6 +7,7 @@ use bizra_operator::{
     api::{BizraNode, Network},
     domain::conditions::find,
 };
+use bizra_test_support::payer::Payer;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     ResourceExt as _,
@@ -19,7 +20,7 @@ use crate::{
     node::Block,
     outages::Outages,
     scenario::{Scenario, ScenarioError, small_network},
-    traffic::{self, Traffic},
+    traffic,
 };
 
 /// A chain without a new block for this long is halted. `make e2e-repeat` enforces tighter limits.
@@ -52,7 +53,7 @@ pub struct Testbed {
     pub scenario: Scenario,
     /// Polls the validators.
     pub monitor: Monitor,
-    traffic: Traffic,
+    traffic: Payer,
     outages: Outages,
     started: Instant,
     /// Height at which the step began.
@@ -69,7 +70,7 @@ impl Testbed {
         adjust(&mut network);
         scenario.apply(&network).await?;
         scenario.wait_ready(NETWORK, 120).await?;
-        let traffic = Traffic::start(&scenario.service_urls(NETWORK, "grpc").await?);
+        let traffic = traffic::start(&scenario.service_urls(NETWORK, "grpc").await?);
         let monitor = Monitor::start(&scenario, &VALIDATORS);
         let outages = Outages::watch(&scenario, &VALIDATORS);
         let testbed = Self { scenario, monitor, traffic, outages, started: Instant::now(), height: 0 };
@@ -85,7 +86,7 @@ impl Testbed {
     /// Begins a step.
     pub fn begin(&mut self) {
         self.monitor.begin();
-        self.traffic.begin();
+        self.traffic.reset();
         self.outages.take_worst();
         self.started = Instant::now();
         self.height = self.monitor.head();
@@ -152,7 +153,7 @@ impl Testbed {
     /// namespace.
     pub async fn finish(self) -> Result<(), ScenarioError> {
         self.scenario.wait_ready(NETWORK, 90).await?;
-        self.traffic.stop();
+        self.traffic.abort();
         // Each receipt came from one of the validators, so the highest of their heights covers all receipts.
         let mut head = 0;
         for validator in VALIDATORS {
@@ -161,7 +162,7 @@ impl Testbed {
         let mut first: Option<Vec<Block>> = None;
         for validator in VALIDATORS {
             self.scenario.wait_height(validator, head, 30).await?;
-            self.traffic.check_receipts(&self.scenario, validator).await?;
+            traffic::check_receipts(&self.traffic, &self.scenario, validator).await?;
             let blocks = self.scenario.blocks(validator, 0, head).await?;
             let first = first.get_or_insert_with(|| blocks.clone());
             if let Some((other, block)) = first.iter().zip(&blocks).find(|(first, block)| first != block) {

@@ -6,7 +6,7 @@ use std::{ops::Range, time::Duration};
 use bizra_proto::v1::{
     GetAccountRequest, GetChainRequest, GetTransactionRequest, SubmitRequest, ledger_client::LedgerClient,
 };
-use bizra_test_support::payer::{Attempt, Payer, Tally, Transport};
+use bizra_test_support::payer::{Attempt, Payer, Transport};
 use bizra_transaction::{Address, ChainId, TransactionId, Transfer};
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use serde_json::{Value, json};
@@ -30,15 +30,6 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Transfers expire after one to two times this many blocks.
 const EXPIRY_BLOCKS: u64 = 10_000;
 
-/// Runs the clients until it is dropped.
-pub struct Traffic(Payer);
-
-impl Drop for Traffic {
-    fn drop(&mut self) {
-        self.stop();
-    }
-}
-
 fn key(client: u8) -> SigningKey {
     SigningKey::from([client.wrapping_add(1); 32])
 }
@@ -53,50 +44,27 @@ pub fn accounts() -> Value {
     (0..CLIENTS).map(account).collect()
 }
 
-impl Traffic {
-    /// Starts clients of these gRPC addresses, which are tried in turn.
-    pub fn start(targets: &[String]) -> Self {
-        let client = |number: u8| Client { number, targets: targets.to_vec(), turn: number.into(), connection: None };
-        Self(Payer::start((0..CLIENTS).map(client)))
-    }
+/// Starts clients of these gRPC addresses, which are tried in turn. A transfer counts once it is applied.
+pub fn start(targets: &[String]) -> Payer {
+    let client = |number: u8| Client { number, targets: targets.to_vec(), turn: number.into(), connection: None };
+    Payer::start((0..CLIENTS).map(client))
+}
 
-    /// Stops all clients.
-    pub fn stop(&self) {
-        self.0.abort();
-    }
-
-    /// Resets the statistics.
-    pub fn begin(&self) {
-        self.0.reset();
-    }
-
-    /// Returns the statistics since the last reset. A transfer counts once it is finalized and applied.
-    pub fn tally(&self) -> Tally {
-        self.0.tally()
-    }
-
-    /// Describes the most recent failure.
-    pub fn last_failure(&self) -> String {
-        self.0.record().last_failure
-    }
-
-    /// Checks that this validator has every transfer for which a client has a receipt.
-    pub async fn check_receipts(&self, scenario: &Scenario, validator: &str) -> Result<(), ScenarioError> {
-        let acknowledged = self.0.record().nonces;
-        for (client, acknowledged) in (0..CLIENTS).zip(acknowledged) {
-            let address = address(&key(client));
-            let path = format!("/v1/accounts/{address}");
-            let is_served = || async { scenario.query(validator, &path).await.map(|_| Ok(())) };
-            scenario.wait("the node is current", 30, is_served).await?;
-            let account = scenario.query(validator, &path).await?;
-            if account["nonce"].as_u64().is_none_or(|nonce| nonce < acknowledged) {
-                return Err(ScenarioError::Unexpected(format!(
-                    "{validator} reports {account}, but a client has receipts up to nonce {acknowledged}"
-                )));
-            }
+/// Checks that this validator has every transfer for which a client has a receipt.
+pub async fn check_receipts(payer: &Payer, scenario: &Scenario, validator: &str) -> Result<(), ScenarioError> {
+    for (client, acknowledged) in (0..CLIENTS).zip(payer.nonces()) {
+        let address = address(&key(client));
+        let path = format!("/v1/accounts/{address}");
+        let is_served = || async { scenario.query(validator, &path).await.map(|_| Ok(())) };
+        scenario.wait("the node is current", 30, is_served).await?;
+        let account = scenario.query(validator, &path).await?;
+        if account["nonce"].as_u64().is_none_or(|nonce| nonce < acknowledged) {
+            return Err(ScenarioError::Unexpected(format!(
+                "{validator} reports {account}, but a client has receipts up to nonce {acknowledged}"
+            )));
         }
-        Ok(())
     }
+    Ok(())
 }
 
 struct Client {

@@ -170,7 +170,7 @@ impl Traffic {
     pub(crate) fn finish(&self, limit: Duration) -> bool {
         self.payer.stop();
         let deadline = Instant::now() + limit;
-        while self.payer.record().running > 0 {
+        while self.payer.running() > 0 {
             if Instant::now() > deadline {
                 return false;
             }

@@ -41,23 +41,19 @@ pub struct Tally {
 }
 
 /// What the accounts have seen.
-#[derive(Clone, Default)]
-pub struct Record {
-    /// For each account: its nonce after the last confirmed transfer.
-    pub nonces: Vec<u64>,
-    /// The reason of the most recent failure.
-    pub last_failure: String,
-    /// The reason of each permanent rejection.
-    pub rejections: Vec<String>,
-    /// The number of accounts that have not stopped.
-    pub running: usize,
+#[derive(Default)]
+struct Record {
+    nonces: Vec<u64>,
+    last_failure: String,
+    rejections: Vec<String>,
+    running: usize,
     tally: Tally,
     /// For each account: when it first attempted its current payment.
     trying_since: Vec<Option<Instant>>,
     is_stopping: bool,
 }
 
-/// The running accounts.
+/// The running accounts. Dropping the payer aborts them.
 pub struct Payer {
     record: Arc<Mutex<Record>>,
     accounts: Vec<JoinHandle<()>>,
@@ -75,9 +71,24 @@ impl Payer {
         Self { record, accounts }
     }
 
-    /// Returns a copy of the current record.
-    pub fn record(&self) -> Record {
-        self.record.lock().unwrap().clone()
+    /// Returns each account's nonce after its last confirmed transfer.
+    pub fn nonces(&self) -> Vec<u64> {
+        self.record.lock().unwrap().nonces.clone()
+    }
+
+    /// Returns the reason of the most recent failure.
+    pub fn last_failure(&self) -> String {
+        self.record.lock().unwrap().last_failure.clone()
+    }
+
+    /// Returns the reason of each permanent rejection.
+    pub fn rejections(&self) -> Vec<String> {
+        self.record.lock().unwrap().rejections.clone()
+    }
+
+    /// Returns the number of accounts that have not stopped.
+    pub fn running(&self) -> usize {
+        self.record.lock().unwrap().running
     }
 
     /// Returns the statistics since the last reset, including the wait of accounts that are still waiting.
@@ -113,6 +124,12 @@ impl Payer {
     /// Stops all accounts immediately.
     pub fn abort(&self) {
         self.accounts.iter().for_each(JoinHandle::abort);
+    }
+}
+
+impl Drop for Payer {
+    fn drop(&mut self) {
+        self.abort();
     }
 }
 

@@ -9,7 +9,7 @@ use bizra_e2e::{
     process::Process,
     scenario::{Scenario, ScenarioError},
     testbed::NETWORK,
-    traffic::Traffic,
+    traffic,
     volume::Volume,
     watch::{large_storage, monitored_network, start_prometheus, take_down},
 };
@@ -120,7 +120,7 @@ async fn each_fault_fires_its_alert_in_time_and_a_healthy_network_fires_none() -
     // Only the real delays keep brief, harmless conditions from firing alerts.
     let (shipped, watch) = (Alerting::start(Rules::Shipped).await?, Alerting::start(Rules::Shortened).await?);
 
-    let load = Traffic::start(&steady.service_urls(NETWORK, "grpc").await?);
+    let load = traffic::start(&steady.service_urls(NETWORK, "grpc").await?);
     let end = Instant::now() + Duration::from_mins(quiet);
     while Instant::now() < end {
         tokio::time::sleep(Duration::from_secs(15)).await;
@@ -128,7 +128,7 @@ async fn each_fault_fires_its_alert_in_time_and_a_healthy_network_fires_none() -
         assert!(alerts.is_empty(), "{:?} before the end of the quiet time: {alerts:#?}", end - Instant::now());
     }
     println!("no alert in {quiet} min, {} transactions applied", load.tally().applied);
-    load.stop();
+    load.abort();
     drop(shipped);
 
     let (first, second) = (steady.namespace.as_str(), halting.namespace.as_str());

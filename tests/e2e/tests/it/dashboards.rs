@@ -7,7 +7,7 @@ use bizra_e2e::{
     process::Process,
     scenario::ScenarioError,
     testbed::NETWORK,
-    traffic::Traffic,
+    traffic,
     volume::Volume,
     watch::{monitored_network, start_prometheus, take_down},
 };
@@ -29,7 +29,7 @@ async fn every_dashboard_panel_has_data_for_a_running_network() -> Result<(), Sc
     scenario.wait_node_ready("readers-0", 120).await?;
     let prometheus = start_prometheus("5s", Rules::Shipped, None).await?;
     let started = Instant::now();
-    let load = Traffic::start(&scenario.service_urls(NETWORK, "grpc").await?);
+    let load = traffic::start(&scenario.service_urls(NETWORK, "grpc").await?);
     // Send one transaction that is rejected.
     let address = scenario.service_urls(NETWORK, "http").await?.remove(0).replace("http://", "");
     let mut client = Client::new(address.parse().unwrap(), None);
@@ -46,7 +46,7 @@ async fn every_dashboard_panel_has_data_for_a_running_network() -> Result<(), Sc
     tokio::time::sleep(Duration::from_mins(1)).await;
     drop(cordon);
     tokio::time::sleep(Duration::from_secs(SECONDS).saturating_sub(started.elapsed())).await;
-    load.stop();
+    load.abort();
 
     let pictures = std::env::var_os("PICTURES").map(std::path::PathBuf::from);
     let mut empty = Vec::new();

@@ -142,10 +142,10 @@ async fn run_scenario(name: &str, rate: u32, few: i32, many: i32) -> Outcome {
             Ok(if left.is_empty() { Ok(()) } else { Err(left.join(", ")) })
         })
         .await?;
-    let before = payments.accepted();
+    let before = payments.payer.tally().applied;
     scenario
         .wait("payments continue without the gateway", 30, || async {
-            let more = payments.accepted() - before;
+            let more = payments.payer.tally().applied - before;
             Ok(if more > u64::from(rate) { Ok(()) } else { Err(format!("{more} more")) })
         })
         .await?;

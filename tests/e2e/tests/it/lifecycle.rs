@@ -12,7 +12,7 @@ use bizra_e2e::{
     operator,
     scenario::{Scenario, ScenarioError, hang_limit, small_network},
     testbed::{HALTED_AFTER, NETWORK},
-    traffic::{self, Traffic},
+    traffic,
 };
 use bizra_test_kubernetes::incidents::{
     administrator::{Administrator, resolve},
@@ -21,6 +21,7 @@ use bizra_test_kubernetes::incidents::{
     operations::{CRASHING, GOOD_TAGS, Operation, Role, Sequence},
     webhook::MIRROR,
 };
+use bizra_test_support::payer::Payer;
 use futures::FutureExt as _;
 use k8s_openapi::api::core::v1::Node;
 use kube::{Api, ResourceExt as _, api::ListParams};
@@ -41,7 +42,7 @@ struct Lifecycle {
     scenario: Scenario,
     objects: Objects,
     administrator: Administrator,
-    traffic: Traffic,
+    traffic: Payer,
     powered_off: Option<Fault>,
 }
 
@@ -103,7 +104,7 @@ impl Lifecycle {
         scenario.apply(&network).await?;
         objects.send(pools(&template)).await;
         scenario.wait_ready(NETWORK, 120).await?;
-        let traffic = Traffic::start(&scenario.service_urls(NETWORK, "grpc").await?);
+        let traffic = traffic::start(&scenario.service_urls(NETWORK, "grpc").await?);
         let administrator = Administrator::new(&scenario.namespace).await;
         Ok(Self { scenario, objects, administrator, traffic, powered_off: None })
     }
@@ -188,7 +189,7 @@ impl Lifecycle {
 
     /// Checks that every node has every acknowledged payment and the same block after them.
     async fn check_payments(&self) -> Outcome {
-        self.traffic.stop();
+        self.traffic.abort();
         let state = self.objects.read().await?;
         let nodes: Vec<&str> = of(&state, "pods").map(name).filter(|pod| Role::of(pod).is_some()).collect();
         let (mut head, mut hashes) = (0, BTreeSet::new());
@@ -197,7 +198,7 @@ impl Lifecycle {
         }
         for node in &nodes {
             self.scenario.wait_height(node, head, 30).await?;
-            self.traffic.check_receipts(&self.scenario, node).await?;
+            traffic::check_receipts(&self.traffic, &self.scenario, node).await?;
             hashes.insert(self.scenario.block_hash(node, head).await?);
         }
         assert_eq!(hashes.len(), 1, "{nodes:?} disagree on block {head}");

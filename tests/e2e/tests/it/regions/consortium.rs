@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use bizra_e2e::traffic::Traffic;
+use bizra_e2e::traffic;
+use bizra_test_support::payer::Payer;
 use futures::future::try_join_all;
 use serde_json::json;
 use tempfile::TempDir;
@@ -15,7 +16,7 @@ const GAP_MAX: Duration = Duration::from_secs(3);
 
 pub(super) struct Consortium {
     /// Declared first, so that the clients stop before their clusters do.
-    traffic: Traffic,
+    traffic: Payer,
     /// The first member is the seed peer and the observer. No test destroys the first two.
     pub(super) members: Vec<Member>,
     pub(super) page: Page,
@@ -53,7 +54,7 @@ impl Consortium {
         }
         // A destroyed cluster has no route, so requests to it would leave the machine.
         let targets = members[..2].iter().map(|member| member.scenario.service_url(member.name, "grpc"));
-        let traffic = Traffic::start(&try_join_all(targets).await?);
+        let traffic = traffic::start(&try_join_all(targets).await?);
         Ok(Self { traffic, members, page, directory })
     }
 
@@ -77,7 +78,7 @@ impl Consortium {
 
     /// Begins a step, and returns the height at which it begins.
     pub(super) async fn begin(&self) -> Outcome<u64> {
-        self.traffic.begin();
+        self.traffic.reset();
         self.members[0].height().await
     }
 
@@ -112,7 +113,7 @@ impl Consortium {
 
     /// Checks that all members have the same chain, with every transfer for which a client has a receipt.
     pub(super) async fn finish(self) -> Outcome {
-        self.traffic.stop();
+        self.traffic.abort();
         let first = &self.members[0];
         let height = first.height().await? + 2;
         first.scenario.wait_height(&first.pod(), height, 30).await?;
@@ -120,7 +121,7 @@ impl Consortium {
         for member in &self.members {
             member.scenario.wait_height(&member.pod(), height, 30).await?;
             assert_eq!(member.scenario.block_hash(&member.pod(), height).await?, hash, "{}", member.name);
-            self.traffic.check_receipts(&member.scenario, &member.pod()).await?;
+            traffic::check_receipts(&self.traffic, &member.scenario, &member.pod()).await?;
         }
         Ok(())
     }
