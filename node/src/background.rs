@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use procfs::process::Process;
 use rustix::process::{Pid, setpriority_process};
 use tokio::sync::oneshot;
 
@@ -25,12 +26,10 @@ pub fn yield_here() {
 
 /// Lowers the priority of RocksDB's threads, which start when the first database is opened.
 pub(crate) fn yield_rocksdb() {
-    for task in std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten() {
-        let is_rocksdb =
-            std::fs::read_to_string(task.path().join("comm")).is_ok_and(|name| name.starts_with("rocksdb:"));
-        let thread = task.file_name().to_str().and_then(|id| id.parse().ok()).and_then(Pid::from_raw);
-        if is_rocksdb && thread.is_some() {
-            let _ = setpriority_process(thread, NICENESS);
+    let Ok(tasks) = Process::myself().and_then(|process| process.tasks()) else { return };
+    for task in tasks.flatten() {
+        if task.stat().is_ok_and(|stat| stat.comm.starts_with("rocksdb:")) {
+            let _ = setpriority_process(Pid::from_raw(task.tid), NICENESS);
         }
     }
 }

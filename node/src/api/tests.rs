@@ -1,9 +1,11 @@
 #![allow(clippy::unwrap_used)]
 
+use axum::http::Method;
 use bizra_proto::ceremony::GenesisAccount;
 use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_proto::v1::submit_event::Event;
+use bizra_test_support::http::{Answer, Client};
 use bizra_transaction::{Address, TransactionId, Transfer};
 use bytes::Bytes;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
@@ -33,31 +35,28 @@ pub(super) async fn node() -> OneNode {
     OneNode::start(vec![GenesisAccount { address: address(1).to_string(), balance: "100".to_owned() }]).await
 }
 
-/// Performs one raw HTTP exchange, so that a test can send arbitrary bytes.
-pub(super) async fn exchange(node: &OneNode, head: &str, body: &[u8]) -> (u16, Value) {
-    let (head, body) = raw(node, head, body).await;
-    let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    (status, serde_json::from_str(&body).unwrap_or(Value::Null))
+/// Sends a request without a body on a new connection.
+async fn ask(node: &OneNode, method: Method, path: &str, headers: &[(&str, &str)]) -> Answer {
+    Client::new(node.http, None).ask(method, path, headers, "").await.unwrap()
 }
 
-/// Returns the head and body of the response.
-pub(super) async fn raw(node: &OneNode, head: &str, body: &[u8]) -> (String, String) {
-    let mut socket = TcpStream::connect(node.http).await.unwrap();
-    let head = format!("{head}\r\nHost: node\r\nConnection: close\r\nContent-Length: {}\r\n\r\n", body.len());
-    socket.write_all(&[head.as_bytes(), body].concat()).await.unwrap();
-    let mut answer = String::new();
-    socket.read_to_string(&mut answer).await.unwrap();
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-    (format!("{head}\r\n"), body.to_owned())
+pub(super) async fn fetch(node: &OneNode, path: &str, headers: &[(&str, &str)]) -> Answer {
+    ask(node, Method::GET, path, headers).await
 }
 
 pub(super) async fn get(node: &OneNode, path: &str) -> (u16, Value) {
-    exchange(node, &format!("GET {path} HTTP/1.1"), b"").await
+    let answer = fetch(node, path, &[]).await;
+    (answer.status, answer.json())
+}
+
+pub(super) async fn post_to(node: &OneNode, path: &str, headers: &[(&str, &str)], body: &[u8]) -> (u16, Value) {
+    let answer = Client::new(node.http, None).ask(Method::POST, path, headers, body.to_vec()).await.unwrap();
+    (answer.status, answer.json())
 }
 
 pub(super) async fn post(node: &OneNode, transaction: &[u8]) -> (u16, Value) {
     let body = json!({ "transaction": hex::encode(transaction) }).to_string();
-    exchange(node, "POST /v1/transactions HTTP/1.1\r\nContent-Type: application/json", body.as_bytes()).await
+    post_to(node, "/v1/transactions", &[("content-type", "application/json")], body.as_bytes()).await
 }
 
 pub(super) fn problem(status: u16, answer: &(u16, Value)) -> &str {
@@ -87,7 +86,7 @@ async fn the_largest_balance_is_returned_exactly() {
     let most = i64::MAX.to_string();
     let node = OneNode::start(vec![GenesisAccount { address: address(1).to_string(), balance: most.clone() }]).await;
     assert_eq!(get(&node, &format!("/v1/accounts/{}", address(1))).await.1["balance"], json!(most));
-    let (_, page) = raw(&node, &format!("GET /explorer/accounts/{} HTTP/1.1", address(1)), b"").await;
+    let page = fetch(&node, &format!("/explorer/accounts/{}", address(1)), &[]).await.body;
     assert!(page.contains(&most), "{page}");
     let mut ledger = LedgerClient::connect(node.grpc.clone()).await.unwrap();
     let request = v1::GetAccountRequest { address: address(1).0.to_vec(), height: 0 };
@@ -99,9 +98,11 @@ async fn a_transfer_over_rest_is_admitted_finalized_and_readable() {
     let node = node().await;
     let transaction = transfer(0, 40);
     let id = TransactionId::of(&transaction).to_string();
-    let head = "POST /v1/transactions HTTP/1.1\r\nContent-Type: application/octet-stream\r\n\
-                traceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
-    assert_eq!(exchange(&node, head, &transaction).await, (202, json!({ "id": id })));
+    let headers = [
+        ("content-type", "application/octet-stream"),
+        ("traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"),
+    ];
+    assert_eq!(post_to(&node, "/v1/transactions", &headers, &transaction).await, (202, json!({ "id": id })));
     let (status, found) = get(&node, &format!("/v1/transactions/{id}?waitMilliseconds=30000")).await;
     assert_eq!((status, &found["status"], &found["height"]), (200, &json!("Applied"), &json!(1)));
     assert_eq!(found["traceId"], "0af7651916cd43dd8448eb211c80319c");
@@ -148,15 +149,16 @@ async fn bad_requests_get_typed_problems_and_the_node_keeps_serving() {
     assert_eq!(problem(409, &post(&node, &transfer(0, 1_000)).await), "InsufficientBalance");
     assert_eq!(problem(413, &post(&node, &[1; 1_000]).await), "TooLarge");
     let large = vec![b'x'; 10_000];
-    assert_eq!(problem(413, &exchange(&node, "POST /v1/transactions HTTP/1.1", &large).await), "TooLarge");
+    assert_eq!(problem(413, &post_to(&node, "/v1/transactions", &[], &large).await), "TooLarge");
     for body in ["", "{}", "[1]", "{\"transaction\": \"zz\"}", "{\"transaction\": 1, \"more\": 2}"] {
-        let answer = exchange(&node, "POST /v1/transactions HTTP/1.1", body.as_bytes()).await;
+        let answer = post_to(&node, "/v1/transactions", &[], body.as_bytes()).await;
         assert_eq!(problem(400, &answer), "BadRequest");
     }
     assert_eq!(problem(404, &get(&node, &format!("/v1/transactions/{}", "0".repeat(64))).await), "NotFound");
     assert_eq!(problem(404, &get(&node, "/v1/blocks/99").await), "NotFound");
     assert_eq!(problem(404, &get(&node, "/v2").await), "NotFound");
-    assert_eq!(problem(405, &exchange(&node, "DELETE /v1/chain HTTP/1.1", b"").await), "MethodNotAllowed");
+    let deleted = ask(&node, Method::DELETE, "/v1/chain", &[]).await;
+    assert_eq!(problem(405, &(deleted.status, deleted.json())), "MethodNotAllowed");
     assert_eq!(problem(404, &get(&node, "/v1/nothing").await), "NotFound");
     for path in ["/v1/transactions/xyz", "/v1/accounts/1", "/v1/blocks/-1", "/v1/blocks?limit=0", "/v1/blocks?limit=x"]
     {
@@ -242,24 +244,28 @@ async fn paths_and_addresses_are_parsed_leniently() {
         assert_eq!(get(&node, &path).await.0, 200, "{path}");
     }
     for (path, meant) in [("/v1/chain/", "/v1/chain"), ("//v1//blocks/?limit=2", "/v1/blocks?limit=2")] {
-        let (head, _) = raw(&node, &format!("GET {path} HTTP/1.1"), b"").await;
-        assert!(head.starts_with("HTTP/1.1 308") && head.contains(&format!("location: {meant}\r\n")), "{head}");
+        let answer = fetch(&node, path, &[]).await;
+        assert_eq!((answer.status, answer.header("location")), (308, meant));
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cors_allows_only_the_configured_origins() {
     let node = node().await;
-    let preflight = |origin: &str| {
-        format!(
-            "OPTIONS /v1/transactions HTTP/1.1\r\nOrigin: {origin}\r\nAccess-Control-Request-Method: POST\r\nAccess-Control-Request-Headers: content-type"
-        )
+    let (allowed, other) = ("https://wallet.example", "https://other.example");
+    let preflight = |origin: &'static str| {
+        [
+            ("origin", origin),
+            ("access-control-request-method", "POST"),
+            ("access-control-request-headers", "content-type"),
+        ]
     };
-    let allows = |head: &str| head.contains("access-control-allow-origin: https://wallet.example\r\n");
-    let (head, _) = raw(&node, &preflight("https://wallet.example"), b"").await;
-    assert!(head.starts_with("HTTP/1.1 200") && allows(&head) && head.contains("content-type"), "{head}");
-    assert!(allows(&raw(&node, "GET /v1/chain HTTP/1.1\r\nOrigin: https://wallet.example", b"").await.0));
-    assert!(!allows(&raw(&node, &preflight("https://other.example"), b"").await.0));
+    let allows = |answer: &Answer| answer.header("access-control-allow-origin") == allowed;
+    let answer = ask(&node, Method::OPTIONS, "/v1/transactions", &preflight(allowed)).await;
+    assert!(answer.status == 200 && allows(&answer), "{answer:?}");
+    assert!(answer.header("access-control-allow-headers").contains("content-type"), "{answer:?}");
+    assert!(allows(&fetch(&node, "/v1/chain", &[("origin", allowed)]).await));
+    assert!(!allows(&ask(&node, Method::OPTIONS, "/v1/transactions", &preflight(other)).await));
 }
 
 /// grpcurl and older tools call `list_services`, using either version of the protocol.
@@ -370,14 +376,10 @@ async fn health_is_served() {
 }
 
 /// Returns the text of a finite event stream, without chunk framing.
-async fn event_stream(node: &OneNode, query: &str, header: &str) -> (u16, String) {
-    let mut socket = TcpStream::connect(node.http).await.unwrap();
-    let request = format!("GET /v1/events{query} HTTP/1.0\r\nHost: node\r\n{header}\r\n");
-    socket.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    socket.read_to_string(&mut answer).await.unwrap();
-    let status = answer.split(' ').nth(1).unwrap().parse().unwrap();
-    (status, answer.split_once("\r\n\r\n").unwrap().1.to_owned())
+async fn event_stream(node: &OneNode, query: &str, last_id: Option<&str>) -> (u16, String) {
+    let header = last_id.map(|id| ("last-event-id", id));
+    let answer = fetch(node, &format!("/v1/events{query}"), header.as_slice()).await;
+    (answer.status, answer.body)
 }
 
 fn ids(stream: &str) -> Vec<&str> {
@@ -396,7 +398,7 @@ async fn server_sent_events_start_anywhere_and_resume_after_the_last_event_id() 
     let node = node().await;
     finalize(&node, 0).await;
     finalize(&node, 1).await;
-    let (status, stream) = event_stream(&node, "?from=1:0&follow=false", "").await;
+    let (status, stream) = event_stream(&node, "?from=1:0&follow=false", None).await;
     assert_eq!(status, 200);
     assert!(stream.starts_with("retry: 1000\n\n"));
     let expected: Vec<String> =
@@ -423,9 +425,9 @@ async fn server_sent_events_start_anywhere_and_resume_after_the_last_event_id() 
         (&json!(address(1).to_string()), &json!(address(2).to_string()))
     );
 
-    let (_, stream) = event_stream(&node, "?from=1:0&follow=false", "Last-Event-ID: 1:6\r\n").await;
+    let (_, stream) = event_stream(&node, "?from=1:0&follow=false", Some("1:6")).await;
     assert_eq!(ids(&stream), expected[7..]);
-    let (_, stream) = event_stream(&node, "?from=1:3&types=Transferred,BlockFinalized&follow=false", "").await;
+    let (_, stream) = event_stream(&node, "?from=1:3&types=Transferred,BlockFinalized&follow=false", None).await;
     assert_eq!(ids(&stream), ["1:5", "1:6", "2:5", "2:6"]);
 
     // Live: what is finalized after the subscription arrives, and the stream stays open.
@@ -452,13 +454,12 @@ async fn server_sent_events_start_anywhere_and_resume_after_the_last_event_id() 
 async fn a_stream_can_be_resumed_before_it_has_delivered_an_event() {
     let node = node().await;
     for height in 1..=2 {
-        let (_, opened) = event_stream(&node, "?types=Transferred&follow=false", "").await;
+        let (_, opened) = event_stream(&node, "?types=Transferred&follow=false", None).await;
         let mut events = v1::events_client::EventsClient::connect(node.grpc.clone()).await.unwrap();
         let subscribed = events.subscribe(v1::SubscribeRequest::default()).await.unwrap();
         assert_eq!(subscribed.metadata().get("bizra-from").unwrap(), format!("{height}:0").as_str());
         finalize(&node, height - 1).await;
-        let resume = format!("Last-Event-ID: {}\r\n", ids(&opened)[0]);
-        let (_, resumed) = event_stream(&node, "?types=Transferred&follow=false", &resume).await;
+        let (_, resumed) = event_stream(&node, "?types=Transferred&follow=false", Some(ids(&opened)[0])).await;
         assert_eq!(ids(&resumed), [format!("{height}:5")]);
     }
 }
@@ -521,7 +522,7 @@ async fn bad_requests_for_events_get_typed_problems() {
     ] {
         assert_eq!(problem(status, &get(&node, &format!("/v1/events{query}")).await), title, "{query}");
     }
-    let (status, body) = event_stream(&node, "?from=1:0", "Last-Event-ID: \"x\"\r\n").await;
+    let (status, body) = event_stream(&node, "?from=1:0", Some("\"x\"")).await;
     assert_eq!((status, body.contains("HEIGHT:INDEX")), (400, true), "{body}");
 }
 
@@ -607,13 +608,13 @@ async fn block_streams_yield_the_same_events_and_idle_streams_send_heartbeats() 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_body_in_another_encoding_is_rejected_with_that_cause() {
     let node = node().await;
-    for (headers, body, cause) in [
-        ("Content-Type: application/octet-stream", &b"01ab"[..], "decode the hex"),
-        ("Content-Type: application/octet-stream", &[0x1f, 0x8b, 8], "gzip"),
-        ("Content-Type: application/json", &[0x1f, 0x8b, 8], "gzip"),
-        ("Content-Encoding: br", &[0x0b, 0x80], "Content-Encoding br"),
+    for (header, body, cause) in [
+        (("content-type", "application/octet-stream"), &b"01ab"[..], "decode the hex"),
+        (("content-type", "application/octet-stream"), &[0x1f, 0x8b, 8], "gzip"),
+        (("content-type", "application/json"), &[0x1f, 0x8b, 8], "gzip"),
+        (("content-encoding", "br"), &[0x0b, 0x80], "Content-Encoding br"),
     ] {
-        let (status, problem) = exchange(&node, &format!("POST /v1/transactions HTTP/1.1\r\n{headers}"), body).await;
+        let (status, problem) = post_to(&node, "/v1/transactions", &[header], body).await;
         assert!(status == 400 && problem["detail"].as_str().unwrap().contains(cause), "{problem}");
     }
 }

@@ -170,19 +170,9 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use bizra_proto::v1::{NodeStatus, SigningState, SyncState};
-    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-    use tokio::net::TcpStream;
+    use bizra_test_support::http::Client;
 
     use super::*;
-
-    async fn get(address: SocketAddr, path: &str) -> String {
-        let mut stream = TcpStream::connect(address).await.unwrap();
-        let request = format!("GET {path} HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n");
-        stream.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        answer
-    }
 
     #[tokio::test]
     async fn probes_and_metrics_follow_the_status() {
@@ -191,17 +181,17 @@ mod tests {
         let listener = MonitoringListener::bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let connections = ConnectionMetrics::new(&registry).unwrap();
         let endpoint = MonitoringEndpoint::start(listener, registry, status.clone(), &connections).unwrap();
-        let address = endpoint.local_address();
-        assert!(get(address, "/livez").await.starts_with("HTTP/1.1 200"));
-        let unready = get(address, "/readyz").await;
-        assert!(unready.starts_with("HTTP/1.1 503") && unready.contains("\"reason\":\"starting\""), "{unready}");
+        let mut client = Client::new(endpoint.local_address(), None);
+        assert_eq!(client.get("/livez").await.status, 200);
+        let unready = client.get("/readyz").await;
+        assert!(unready.status == 503 && unready.body.contains("\"reason\":\"starting\""), "{unready:?}");
         status.update(|status| {
             status.set_sync_state(SyncState::InSync);
             status.set_signing_state(SigningState::Allowed);
             status.finalized_height = 42;
         });
-        assert!(get(address, "/readyz").await.starts_with("HTTP/1.1 200"));
-        let metrics = get(address, "/metrics").await;
+        assert_eq!(client.get("/readyz").await.status, 200);
+        let metrics = client.get("/metrics").await.body;
         assert!(metrics.contains("bizra_finalized_height 42"), "{metrics}");
         assert!(metrics.contains("process_resident_memory_bytes"), "{metrics}");
         endpoint.shutdown().await;

@@ -6,7 +6,7 @@ use bizra_transaction::{AssetId, ChainId, Instruction, SUPPLY_MAX, Terms};
 use serde_json::{Value, json};
 
 use crate::api::testing::{CHAIN, OneNode};
-use crate::api::tests::{address, get, post, raw};
+use crate::api::tests::{address, fetch, get, post};
 use crate::atomic_testing::{atomic, create, mint, set_keys};
 
 pub(crate) async fn send(node: &OneNode, nonce: u64, instructions: &[Instruction]) -> Value {
@@ -53,7 +53,7 @@ async fn rest_and_the_explorer_show_exact_amounts_keys_and_the_failed_action() {
         ("v1/events?from=1:0&follow=false&types=AssetCreated", r#""asset":2"#),
         ("v1/events?from=1:0&follow=false&types=TransactionFailed", r#""action":1"#),
     ] {
-        let (_, body) = raw(&node, &format!("GET /{path} HTTP/1.0"), b"").await;
+        let body = fetch(&node, &format!("/{path}"), &[]).await.body;
         assert!(body.contains(expected), "{path}: {body}");
     }
 }

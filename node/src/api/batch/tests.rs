@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use super::request::BATCH_MAX_BYTES;
 use super::*;
 use crate::api::testing::{CHAIN, OneNode};
-use crate::api::tests::{address, conforms, exchange, get, key, problem, transfer};
+use crate::api::tests::{address, conforms, get, key, post_to, problem, transfer};
 
 async fn node() -> OneNode {
     OneNode::start_at(5, vec![GenesisAccount { address: address(1).to_string(), balance: "100".to_owned() }]).await
@@ -19,8 +19,7 @@ async fn node() -> OneNode {
 
 async fn post(node: &OneNode, user: &str, wait: u64, transactions: &[Bytes]) -> (u16, Value) {
     let body = json!({"transactions": transactions.iter().map(hex::encode).collect::<Vec<_>>()}).to_string();
-    let head = format!("POST {PATH}?waitMilliseconds={wait} HTTP/1.1\r\nx-bizra-client: {user}");
-    exchange(node, &head, body.as_bytes()).await
+    post_to(node, &format!("{PATH}?waitMilliseconds={wait}"), &[("x-bizra-client", user)], body.as_bytes()).await
 }
 
 /// The reason or else the status of each result.
@@ -131,7 +130,7 @@ async fn oversized_and_malformed_requests_are_rejected_whole() {
         ("?waitMilliseconds=-1", json!({"transactions": [valid]}), 400),
         ("?minHeight=9", json!({"transactions": [valid]}), 412),
     ] {
-        problem(status, &exchange(&node, &format!("POST {PATH}{query} HTTP/1.1"), body.to_string().as_bytes()).await);
+        problem(status, &post_to(&node, &format!("{PATH}{query}"), &[], body.to_string().as_bytes()).await);
     }
     assert_eq!(metric(&node, ADMITTED), 0);
 }

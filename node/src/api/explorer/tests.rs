@@ -4,12 +4,12 @@ use bizra_transaction::{ChainId, TransactionId, Transfer};
 use ed25519_zebra::SigningKey;
 
 use crate::api::testing::{CHAIN, OneNode};
-use crate::api::tests::{address, get, node, post, raw};
+use crate::api::tests::{address, fetch, get, node, post};
 
 async fn page(node: &OneNode, path: &str) -> (u16, String) {
-    let (head, body) = raw(node, &format!("GET {path} HTTP/1.0\r\nAccept: text/html"), b"").await;
-    let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    assert!(head.contains("content-security-policy: default-src 'none'"), "{head}");
+    let answer = fetch(node, path, &[("accept", "text/html")]).await;
+    assert!(answer.header("content-security-policy").starts_with("default-src 'none'"), "{answer:?}");
+    let (status, body) = (answer.status, answer.body);
     assert!(body.contains("<title>") && body.ends_with("</html>"), "{body}");
     (status, body)
 }
@@ -72,10 +72,9 @@ async fn pages_show_chain_data_and_escape_untrusted_text() {
         (address(2).to_string(), format!("accounts/{}", address(2))),
         (address(2).to_bech32m(), format!("accounts/{}", address(2))),
     ] {
-        let (head, _) = raw(&node, &format!("GET /explorer/search?q={searched} HTTP/1.0"), b"").await;
-        assert!(head.contains(&format!("location: /explorer/{found}\r\n")), "{head}");
+        let answer = fetch(&node, &format!("/explorer/search?q={searched}"), &[]).await;
+        assert_eq!(answer.header("location"), format!("/explorer/{found}"));
     }
-    let (head, _) = raw(&node, "GET / HTTP/1.0\r\nAccept: text/html,*/*", b"").await;
-    assert!(head.contains("location: /explorer\r\n"), "{head}");
+    assert_eq!(fetch(&node, "/", &[("accept", "text/html,*/*")]).await.header("location"), "/explorer");
     assert_eq!(get(&node, "/").await.1["explorer"], "/explorer");
 }
