@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bizra_operator::api::{BizraNode, Network, NodePool};
+use bizra_test_kubernetes::{compare, incidents::api::Objects};
 use k8s_openapi::api::{
     core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service},
     networking::v1::NetworkPolicy,
@@ -14,14 +15,14 @@ use k8s_openapi::api::{
 };
 use kube::{
     Api, Client,
-    api::{ApiResource, DynamicObject, ListParams},
+    api::{ApiResource, DynamicObject},
 };
 use serde_json::Value;
 
 pub(crate) use bizra_test_kubernetes::incidents::api::{ClusterState, condition, of, text};
 
 /// Values by path, such as `pods/demo-v0/status/phase`.
-pub(crate) type Leaves = BTreeMap<String, String>;
+pub(crate) type Leaves = BTreeMap<String, Value>;
 
 /// Returns every kind that the operator creates or watches.
 pub(crate) fn kinds() -> [ApiResource; 10] {
@@ -47,15 +48,9 @@ pub(crate) fn api(client: &Client, namespace: &str, plural: &str) -> Api<Dynamic
 
 /// Reads all objects in the namespace.
 pub(crate) async fn read(client: &Client, namespace: &str) -> Result<ClusterState, kube::Error> {
-    let mut world = ClusterState::new();
-    for kind in kinds() {
-        let list = Api::<DynamicObject>::namespaced_with(client.clone(), namespace, &kind);
-        for object in list.list(&ListParams::default()).await? {
-            let key = format!("{}/{}", kind.plural, object.metadata.name.clone().unwrap_or_default());
-            world.insert(key, serde_json::to_value(object).unwrap());
-        }
-    }
-    Ok(world)
+    let kinds = kinds();
+    let plurals = kinds.each_ref().map(|kind| kind.plural.as_str());
+    Objects { client: client.clone(), namespace: namespace.to_owned() }.read_kinds(&plurals).await
 }
 
 /// Whether every Network, node and pool reports that its current spec is fully reconciled.
@@ -143,8 +138,8 @@ impl Mask<'_> {
                 }
             }
             Value::Null => {}
-            Value::String(value) => drop(leaves.insert(path.to_owned(), self.text(value))),
-            value => drop(leaves.insert(path.to_owned(), value.to_string())),
+            Value::String(value) => drop(leaves.insert(path.to_owned(), self.text(value).into())),
+            value => drop(leaves.insert(path.to_owned(), value.clone())),
         }
     }
 
@@ -188,18 +183,13 @@ fn is_time(text: &str) -> bool {
 
 /// Returns the paths at which two final states differ.
 pub(crate) fn noise(one: &Leaves, other: &Leaves) -> BTreeSet<String> {
-    let paths: BTreeSet<&String> = one.keys().chain(other.keys()).collect();
-    paths.into_iter().filter(|path| one.get(*path) != other.get(*path)).cloned().collect()
+    compare::differences(one, other).into_keys().collect()
 }
 
 /// Describes the differences from the expected state, ignoring noise.
 pub(crate) fn differences(expected: &Leaves, found: &Leaves, noise_paths: &BTreeSet<String>) -> Vec<String> {
-    let value = |leaves: &Leaves, path: &String| leaves.get(path).cloned().unwrap_or_else(|| "(nothing)".to_owned());
-    noise(expected, found)
-        .iter()
-        .filter(|path| !noise_paths.contains(*path))
-        .map(|path| format!("{path}: {} instead of {}", value(found, path), value(expected, path)))
-        .collect()
+    let all = compare::differences(expected, found).into_iter();
+    all.filter(|(path, _)| !noise_paths.contains(path)).map(|(_, line)| line).collect()
 }
 
 #[cfg(test)]
@@ -226,9 +216,12 @@ mod tests {
         assert_eq!(end(one, one, "Running"), end(two, two, "Running"));
         let nothing = BTreeSet::new();
         let wrong = differences(&end(one, one, "Running"), &end(two, one, "Running"), &nothing);
-        assert_eq!(wrong, ["pods/a/metadata/annotations/volume: <uid> instead of <uid of persistentvolumeclaims/a>"]);
+        assert_eq!(
+            wrong,
+            [r#"pods/a/metadata/annotations/volume: "<uid of persistentvolumeclaims/a>" has become "<uid>""#]
+        );
         let wrong = differences(&end(one, one, "Running"), &end(one, one, "Pending"), &nothing);
-        assert_eq!(wrong, ["pods/a/status/phase: Pending instead of Running"]);
+        assert_eq!(wrong, [r#"pods/a/status/phase: "Running" has become "Pending""#]);
         let noise_paths = noise(&end(one, one, "Running"), &end(one, one, "Pending"));
         assert!(differences(&end(one, one, "Running"), &end(one, one, "Failed"), &noise_paths).is_empty());
     }

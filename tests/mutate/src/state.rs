@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bizra_test_kubernetes::compare;
 use k8s_openapi::{
     NamespaceResourceScope,
     api::{
@@ -96,31 +97,7 @@ fn masked(kind: &str, mut object: Value) -> Value {
 
 /// Returns one line for each difference between two states.
 pub(crate) fn differences(fresh: &State, now: &State) -> Vec<String> {
-    let mut reported = Vec::new();
-    for (name, before) in fresh {
-        match now.get(name) {
-            None => reported.push(format!("{name} is gone")),
-            Some(after) => compare(name, before, after, &mut reported),
-        }
-    }
-    reported.extend(now.keys().filter(|name| !fresh.contains_key(*name)).map(|name| format!("{name} is left over")));
-    reported
-}
-
-fn compare(place: &str, before: &Value, after: &Value, reported: &mut Vec<String>) {
-    match (before, after) {
-        (Value::Object(before), Value::Object(after)) => {
-            let mut keys: Vec<&String> = before.keys().chain(after.keys()).collect();
-            keys.sort();
-            keys.dedup();
-            for key in keys {
-                let of = |fields: &serde_json::Map<String, Value>| fields.get(key).cloned().unwrap_or_default();
-                compare(&format!("{place} {key}"), &of(before), &of(after), reported);
-            }
-        }
-        (before, after) if before != after => reported.push(format!("{place}: {before} has become {after}")),
-        _ => {}
-    }
+    compare::differences(fresh, now).into_values().collect()
 }
 
 /// Removes the changes that are irreversible by design from the comparison:

@@ -23,12 +23,12 @@ use futures::{
     stream::{BoxStream, select_all},
 };
 use k8s_openapi::{
+    NamespaceResourceScope,
     api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod},
     serde::de::DeserializeOwned,
 };
 use kube::{
-    Api, Client, Resource, ResourceExt,
-    api::{ListParams, Patch, PatchParams},
+    Api, Client, Resource,
     runtime::{WatchStreamExt as _, watcher},
 };
 use serde_json::{Value, json};
@@ -37,13 +37,14 @@ use tonic::transport::server::Router;
 
 use crate::{
     identity::{NodeKeys, admin_server, first_status, next_address, prove_key},
-    pod_status::{crashed, keys_reported, running, waiting},
+    incidents::api::{ClusterState, Objects, Request, items, name, of, text, uid},
+    pod_status::{Detail, status},
+    stages::{Stage, Stages, sync_pods},
 };
 
 /// A kubelet for the pods of one namespace.
+#[derive(Default)]
 pub struct Kubelet {
-    client: Client,
-    namespace: String,
     volumes: Mutex<BTreeMap<String, NodeKeys>>,
     /// Pods whose `node` container exits instead of running, with the exit code and termination message.
     pub failures: Mutex<BTreeMap<String, (i32, String)>>,
@@ -81,37 +82,32 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// The pod's status if this fault makes the node exit, which it then does at every start.
-    fn crash(self, pod: &Pod) -> Option<Value> {
+    /// The pod's stage if this fault makes the node exit, which it then does at every start.
+    fn crash(self) -> Option<Stage> {
         match self {
-            Self::Corrupt => Some(crashed(pod, 13, CORRUPT)),
-            Self::Keyless => Some(crashed(pod, 14, KEYLESS)),
+            Self::Corrupt => Some(Stage::Crashing(13, CORRUPT.to_owned())),
+            Self::Keyless => Some(Stage::Crashing(14, KEYLESS.to_owned())),
             Self::Stuck => None,
         }
     }
 }
 
-/// The objects that the kubelet reads at the start of a round.
-struct Snapshot {
-    maps: BTreeMap<String, BTreeMap<String, String>>,
-    claims: BTreeMap<String, PersistentVolumeClaim>,
+/// The admin servers, by pod UID.
+type Servers = BTreeMap<String, AbortOnDrop>;
+
+fn claim_of<'a>(pod: &Value, seen: &'a ClusterState) -> Option<&'a Value> {
+    seen.get(&format!("persistentvolumeclaims/{}-data", name(pod)))
 }
 
-impl Snapshot {
-    /// Nodes whose configuration fences them.
-    fn fenced(&self) -> BTreeSet<String> {
-        let is_fenced = |data: &BTreeMap<String, String>| {
-            data.get("node.toml").is_some_and(|file| file.contains("signing = \"fenced\""))
-        };
-        let fenced = self.maps.iter().filter(|(_, data)| is_fenced(data));
-        fenced.map(|(name, _)| name.trim_end_matches("-config").to_owned()).collect()
-    }
+/// Returns the files in a `ConfigMap` of the pod's network.
+fn files(pod: &Value, seen: &ClusterState, suffix: &str) -> Option<BTreeMap<String, String>> {
+    let network = text(pod, "/metadata/labels/bizra.io~1network");
+    serde_json::from_value(seen.get(&format!("configmaps/{network}-{suffix}"))?["data"].clone()).ok()
+}
 
-    /// Returns the certificates of a network once they include one for this node.
-    fn certificates(&self, network: &str, node: &str) -> Option<&BTreeMap<String, String>> {
-        let certificates = self.maps.get(&format!("{network}-certificates"))?;
-        certificates.contains_key(&format!("{node}.crt")).then_some(certificates)
-    }
+/// Returns the certificates of the pod's network once they include one for its node.
+fn certificates(pod: &Value, seen: &ClusterState) -> Option<BTreeMap<String, String>> {
+    files(pod, seen, "certificates").filter(|all| all.contains_key(&format!("{}.crt", name(pod))))
 }
 
 /// The startup state of a running node. The certificates are updated when they change.
@@ -129,45 +125,22 @@ struct Started {
 impl Kubelet {
     /// Starts a kubelet, which runs until the returned [`AbortOnDrop`] is dropped.
     pub fn start(client: Client, namespace: &str) -> (Arc<Self>, AbortOnDrop) {
-        let kubelet = Arc::new(Self {
-            client,
-            namespace: namespace.to_owned(),
-            volumes: Mutex::default(),
-            failures: Mutex::default(),
-            silent: Mutex::default(),
-            boastful: Mutex::default(),
-            faults: Mutex::default(),
-            resets: Mutex::default(),
-            usage: Mutex::default(),
-            oldest: Mutex::default(),
-            capacity_bytes: Mutex::default(),
-            stranded: Mutex::default(),
-            fenced: Mutex::default(),
-            started: Mutex::default(),
-        });
-        let task = tokio::spawn(Arc::clone(&kubelet).run());
+        let kubelet = Arc::new(Self::default());
+        let task = tokio::spawn(Arc::clone(&kubelet).run(Objects { client, namespace: namespace.to_owned() }));
         (kubelet, AbortOnDrop(task))
     }
 
-    async fn run(self: Arc<Self>) {
-        let mut servers: BTreeMap<String, AbortOnDrop> = BTreeMap::new();
-        let pods: Api<Pod> = Api::namespaced(self.client.clone(), &self.namespace);
-        let mut changes = select_all([
-            changes(&pods),
-            changes(&Api::<PersistentVolumeClaim>::namespaced(self.client.clone(), &self.namespace)),
-            changes(&Api::<ConfigMap>::namespaced(self.client.clone(), &self.namespace)),
-        ]);
+    async fn run(self: Arc<Self>, api: Objects) {
+        let (mut stages, mut servers) = (Stages::new(), Servers::new());
+        let mut changes =
+            select_all([changes::<Pod>(&api), changes::<PersistentVolumeClaim>(&api), changes::<ConfigMap>(&api)]);
         loop {
             // List pods first, so that the objects they depend on already exist when those are listed.
-            let list = pods.list(&ListParams::default()).await;
-            if let (Ok(list), Ok(seen)) = (list, self.read_snapshot().await) {
-                *self.fenced.lock().unwrap() = seen.fenced();
-                let list = list.items;
-                servers.retain(|uid, _| list.iter().any(|pod| pod.uid().as_ref() == Some(uid)));
-                for pod in list {
-                    // Conflicts and deleted pods are handled in the next round.
-                    let _ = self.step(&pods, &pod, &seen, &mut servers).await;
-                    self.reload(&pod, &seen, &mut servers).await;
+            if let Ok(seen) = api.read_kinds(&["pods", "configmaps", "persistentvolumeclaims"]).await {
+                api.send(self.round(&seen, &mut stages, &mut servers)).await;
+                let pods: Vec<&Value> = of(&seen, "pods").collect();
+                for pod in pods {
+                    self.reload(pod, &seen, &mut servers).await;
                 }
             }
             // Also wake up periodically, because injecting a fault causes no watch event.
@@ -177,101 +150,89 @@ impl Kubelet {
         }
     }
 
-    async fn read_snapshot(&self) -> Result<Snapshot, kube::Error> {
-        let (client, namespace) = (&self.client, self.namespace.as_str());
-        let maps = Api::<ConfigMap>::namespaced(client.clone(), namespace).list(&ListParams::default()).await?;
-        let claims = Api::<PersistentVolumeClaim>::namespaced(client.clone(), namespace);
-        let claims = claims.list(&ListParams::default()).await?;
-        Ok(Snapshot {
-            maps: maps.into_iter().map(|map| (map.name_any(), map.data.unwrap_or_default())).collect(),
-            claims: claims.into_iter().map(|claim| (claim.name_any(), claim)).collect(),
-        })
+    /// Runs one round and returns its writes.
+    fn round(self: &Arc<Self>, seen: &ClusterState, stages: &mut Stages, servers: &mut Servers) -> Vec<Request> {
+        let fenced = of(seen, "configmaps").filter(|map| text(map, "/data/node.toml").contains("signing = \"fenced\""));
+        *self.fenced.lock().unwrap() = fenced.map(|map| name(map).trim_end_matches("-config").to_owned()).collect();
+        let mut requests: Vec<_> = of(seen, "pods").filter_map(|pod| self.provision(claim_of(pod, seen)?)).collect();
+        let changed =
+            sync_pods(stages, seen, |pod, previous| self.step(pod, seen, servers).or_else(|| previous.cloned()));
+        servers.retain(|pod, _| stages.get(pod) >= Some(&Stage::Running));
+        for (pod, stage) in changed {
+            let address = self.started.lock().unwrap().get(uid(pod)).map(|started| started.address);
+            let report = || self.report(uid(claim_of(pod, seen).unwrap()), text(pod, "/spec/initContainers/0/args/4"));
+            let status = status(pod, &stage, Detail::Brief, address, report);
+            // As with a real kubelet, the UID keeps this status off a successor that has the same name.
+            let patch = json!({"metadata": {"uid": uid(pod)}, "status": status});
+            requests.push(Request::patch(&format!("pods/{}/status", name(pod)), patch));
+        }
+        requests
     }
 
-    async fn step(
-        self: &Arc<Self>,
-        pods: &Api<Pod>,
-        pod: &Pod,
-        seen: &Snapshot,
-        servers: &mut BTreeMap<String, AbortOnDrop>,
-    ) -> Result<(), kube::Error> {
-        let name = pod.name_any();
-        let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.client.clone(), &self.namespace);
-        let Some(claim) = seen.claims.get(&format!("{name}-data")) else { return Ok(()) };
-        let volume_id = claim.uid().unwrap();
-        self.provision(&claims, claim).await?;
-        let phase = pod.status.as_ref().and_then(|status| status.phase.clone()).unwrap_or_default();
-        let reported = pod
-            .status
-            .as_ref()
-            .and_then(|status| status.init_container_statuses.as_ref())
-            .is_some_and(|statuses| !statuses.is_empty());
-        if !reported && self.stranded.lock().unwrap().contains(&name) {
-            return self.mark_unschedulable(pods, pod).await;
-        }
-        if !reported {
-            let arguments = pod.spec.as_ref().unwrap().init_containers.as_ref().unwrap()[0].args.clone().unwrap();
-            if arguments.contains(&"--replace-refused".to_owned()) {
-                self.faults.lock().unwrap().remove(&name);
+    /// Performs the repairs that the init containers of a new pod ask for.
+    fn repair(&self, pod: &Value, volume_id: &str) {
+        for container in items(&pod["spec"]["initContainers"]) {
+            let arguments: Vec<String> = serde_json::from_value(container["args"].clone()).unwrap_or_default();
+            if arguments.iter().any(|argument| argument == "--replace-refused") {
                 let volume = NodeKeys::new(&format!("{volume_id} {}", arguments.last().unwrap()));
-                self.volumes.lock().unwrap().insert(volume_id.clone(), volume);
-                self.resets.lock().unwrap().push((name.clone(), arguments.clone()));
+                self.volumes.lock().unwrap().insert(volume_id.to_owned(), volume);
+            } else if container["name"] != "reset" {
+                continue;
             }
-            let report = self.report(&volume_id, &arguments[4]);
-            let init = pod.spec.as_ref().unwrap().init_containers.as_ref().unwrap();
-            if let Some(reset) = init.iter().find(|container| container.name == "reset") {
-                self.faults.lock().unwrap().remove(&name);
-                self.resets.lock().unwrap().push((name.clone(), reset.args.clone().unwrap()));
+            self.faults.lock().unwrap().remove(name(pod));
+            self.resets.lock().unwrap().push((name(pod).to_owned(), arguments));
+        }
+    }
+
+    /// Returns the next stage of a pod, or `None` if it stays in its current one.
+    fn step(self: &Arc<Self>, pod: &Value, seen: &ClusterState, servers: &mut Servers) -> Option<Stage> {
+        let (name, volume_id) = (name(pod), uid(claim_of(pod, seen)?));
+        if items(&pod["status"]["initContainerStatuses"]).is_empty() {
+            if self.stranded.lock().unwrap().contains(name) {
+                return Some(Stage::Unschedulable);
             }
-            return patch(pods, pod, keys_reported(pod, &report)).await;
+            self.repair(pod, volume_id);
+            return Some(Stage::WaitingForGenesis);
         }
-        let fault = self.faults.lock().unwrap().get(&name).copied();
-        if let Some(status) = fault.and_then(|fault| fault.crash(pod)) {
-            servers.remove(&pod.uid().unwrap());
-            return patch(pods, pod, status).await;
+        let fault = self.faults.lock().unwrap().get(name).copied();
+        if let Some(crashing) = fault.and_then(Fault::crash) {
+            return Some(crashing);
         }
-        if phase != "Pending" {
-            return if fault == Some(Fault::Stuck) { self.mark_unready(pods, pod).await } else { Ok(()) };
+        if pod["status"]["phase"] != "Pending" {
+            return (fault == Some(Fault::Stuck)).then_some(Stage::Running);
         }
-        let image = pod.spec.as_ref().unwrap().containers[0].image.clone().unwrap();
-        if image.ends_with(":broken") {
-            return patch(pods, pod, waiting(pod, "ErrImagePull", "no such image")).await;
+        if text(pod, "/spec/containers/0/image").ends_with(":broken") {
+            return Some(Stage::NodePullFailed);
         }
-        let network = &pod.labels()["bizra.io/network"];
-        let genesis = seen.maps.get(&format!("{network}-genesis")).and_then(|data| data.get("genesis.json"));
-        let (Some(genesis), Some(certificates)) = (genesis, seen.certificates(network, &name)) else { return Ok(()) };
-        let (genesis, certificates) = (genesis.clone(), certificates.clone());
+        let (genesis, certificates) = (files(pod, seen, "genesis")?.remove("genesis.json")?, certificates(pod, seen)?);
 
         let hash = hex::encode(genesis_hash(genesis.as_bytes()));
         let (key, tls_key) = {
             let mut volumes = self.volumes.lock().unwrap();
             // A pod that was listed just before its deletion can be paired with the PVC of its successor.
-            let Some(volume) = volumes.get_mut(&volume_id) else { return Ok(()) };
+            let volume = volumes.get_mut(volume_id)?;
             assert!(volume.pinned.as_ref().is_none_or(|pinned| *pinned == hash), "{name} was given another genesis");
             volume.pinned = Some(hash);
             (volume.key, volume.tls_key.serialize_pem())
         };
-        let failure = self.failures.lock().unwrap().get(&name).cloned();
+        let failure = self.failures.lock().unwrap().get(name).cloned();
         if let Some((code, message)) = failure {
-            return patch(pods, pod, crashed(pod, code, &message)).await;
+            return Some(Stage::Crashing(code, message));
         }
         let address = next_address();
-        let reported = NodeStatus { total_power: 4, ..first_status(&name, &key, &genesis) };
+        let reported = NodeStatus { total_power: 4, ..first_status(name, &key, &genesis) };
         let started = Started { reported, key, tls_key, address, certificates, stop: Arc::default() };
-        let Some(router) = self.prepare(&started) else { return Ok(()) };
-        let uid = pod.uid().unwrap();
-        self.started.lock().unwrap().insert(uid.clone(), started.clone());
-        servers.insert(uid, serve(router, &started));
-        patch(pods, pod, running(pod, address)).await
+        servers.insert(uid(pod).to_owned(), serve(self.prepare(&started)?, &started));
+        self.started.lock().unwrap().insert(uid(pod).to_owned(), started);
+        Some(Stage::Ready)
     }
 
     /// Serves the new certificates when they change, as real nodes do without a restart.
-    async fn reload(self: &Arc<Self>, pod: &Pod, seen: &Snapshot, servers: &mut BTreeMap<String, AbortOnDrop>) {
-        let uid = pod.uid().unwrap();
+    async fn reload(self: &Arc<Self>, pod: &Value, seen: &ClusterState, servers: &mut Servers) {
+        let uid = uid(pod).to_owned();
         let Some(mut started) = self.started.lock().unwrap().get(&uid).cloned() else { return };
-        let certificates = seen.certificates(&pod.labels()["bizra.io/network"], &pod.name_any());
-        if let Some(certificates) = certificates.filter(|now| **now != started.certificates) {
-            started.certificates.clone_from(certificates);
+        if let Some(certificates) = certificates(pod, seen).filter(|now| *now != started.certificates) {
+            started.certificates = certificates;
             let Some(router) = self.prepare(&started) else { return };
             std::mem::take(&mut started.stop).notify_one();
             self.started.lock().unwrap().insert(uid.clone(), started.clone());
@@ -291,50 +252,12 @@ impl Kubelet {
     }
 
     /// Binds a PVC with the requested capacity, as a storage driver does.
-    async fn provision(
-        &self,
-        claims: &Api<PersistentVolumeClaim>,
-        claim: &PersistentVolumeClaim,
-    ) -> Result<(), kube::Error> {
-        let requests = claim.spec.as_ref().and_then(|spec| spec.resources.as_ref()?.requests.clone());
-        if claim.status.as_ref().and_then(|status| status.capacity.clone()) == requests {
-            return Ok(());
-        }
-        let wanted = requests.as_ref().and_then(|requests| quantity::bytes(&requests.get("storage")?.0));
-        if self
-            .capacity_bytes
-            .lock()
-            .unwrap()
-            .is_some_and(|capacity_bytes| wanted.is_some_and(|wanted| wanted > capacity_bytes))
-        {
-            return Ok(());
-        }
-        let status = json!({"status": {"phase": "Bound", "capacity": requests}});
-        claims.patch_status(&claim.name_any(), &PatchParams::default(), &Patch::Merge(status)).await.map(drop)
-    }
-
-    /// Marks a pod as unschedulable, as the scheduler does when the host with its volume is gone.
-    async fn mark_unschedulable(&self, pods: &Api<Pod>, pod: &Pod) -> Result<(), kube::Error> {
-        if pod.status.as_ref().is_some_and(|status| status.conditions.is_some()) {
-            return Ok(());
-        }
-        let scheduled = json!({
-            "type": "PodScheduled", "status": "False", "reason": "Unschedulable",
-            "message": "0/3 nodes are available: 3 node(s) had volume node affinity conflict. preemption: not helpful.",
-            "lastTransitionTime": k8s_openapi::jiff::Timestamp::now().to_string(),
-        });
-        patch(pods, pod, json!({"conditions": [scheduled]})).await
-    }
-
-    /// Marks the pod of a stalled node as not ready, as its readiness probe would.
-    async fn mark_unready(&self, pods: &Api<Pod>, pod: &Pod) -> Result<(), kube::Error> {
-        let conditions = pod.status.as_ref().and_then(|status| status.conditions.as_ref());
-        if conditions.into_iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "False") {
-            return Ok(());
-        }
-        let now = k8s_openapi::jiff::Timestamp::now().to_string();
-        let unready = json!({"conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": now}]});
-        patch(pods, pod, unready).await
+    fn provision(&self, claim: &Value) -> Option<Request> {
+        let size = &claim["spec"]["resources"]["requests"];
+        let wanted = quantity::bytes(text(size, "/storage"));
+        let fits = self.capacity_bytes.lock().unwrap().is_none_or(|capacity_bytes| wanted <= Some(capacity_bytes));
+        (fits && claim["status"]["capacity"] != *size)
+            .then(|| Request::status("persistentvolumeclaims", claim, &json!({"phase": "Bound", "capacity": size})))
     }
 
     /// Returns the key report that the init container `key` writes to its termination log.
@@ -355,17 +278,12 @@ const CORRUPT: &str = r#"{"reason":"DatabaseCorrupt","message":"the database is 
 const KEYLESS: &str = r#"{"reason":"SigningRecordRefused","message":"there is no signer folder"}"#;
 
 /// Returns a stream that yields whenever an object of this kind changes.
-fn changes<K>(api: &Api<K>) -> BoxStream<'static, ()>
+fn changes<K>(api: &Objects) -> BoxStream<'static, ()>
 where
-    K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
+    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
 {
-    watcher(api.clone(), watcher::Config::default()).default_backoff().map(drop).boxed()
-}
-
-async fn patch(pods: &Api<Pod>, pod: &Pod, status: Value) -> Result<(), kube::Error> {
-    // As with a real kubelet, the UID keeps this status off a successor that has the same name.
-    let patch = Patch::Merge(json!({"metadata": {"uid": pod.uid()}, "status": status}));
-    pods.patch_status(&pod.name_any(), &PatchParams::default(), &patch).await.map(drop)
+    let api = Api::<K>::namespaced(api.client.clone(), &api.namespace);
+    watcher(api, watcher::Config::default()).default_backoff().map(drop).boxed()
 }
 
 /// A simulated node whose height grows with time. It is in sync unless a fault is injected.

@@ -2,8 +2,10 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a failed helper fails the test")]
 
 pub mod cluster;
+pub mod compare;
 pub mod identity;
 pub mod incidents;
 pub mod kubelet;
 pub mod pod_status;
 pub mod scenario;
+pub mod stages;

@@ -1,26 +1,17 @@
-//! The kubelets of all hosts. They start and stop the processes of scheduled pods and report the pods' statuses.
+//! Decides how far the kubelet gets with each scheduled pod, and starts and stops the pods' processes.
 
-use k8s_openapi::jiff::Timestamp;
-use serde_json::{Value, json};
+use bizra_test_kubernetes::{
+    pod_status::{Detail, status},
+    stages::{Stage, sync_pods},
+};
+use serde_json::Value;
 
 use super::{HostState, Shared, Simulation};
 use crate::lifecycle::{
-    api::{ClusterState, Request, host, is_terminating, items, name, of, text, uid},
+    api::{ClusterState, Request, host, is_terminating, items, name, text, uid},
     manifests::CHAIN_ID,
     operations::{CRASHING, MISTYPED, Role},
 };
-
-/// How far a pod has come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Stage {
-    Unreachable,
-    Mounting,
-    PullFailed,
-    WaitingForGenesis,
-    Crashing,
-    Running,
-    Ready,
-}
 
 /// The UID of the PVC that a node's pod was created for.
 pub(super) fn volume_id(pod: &Value) -> &str {
@@ -49,30 +40,28 @@ impl Simulation {
 
     pub(super) fn run_kubelets(&mut self, objects: &ClusterState, shared: &Shared) -> Vec<Request> {
         let mut requests = Vec::new();
-        let before = std::mem::take(&mut self.stages);
-        for pod in of(objects, "pods") {
-            let previous = before.get(uid(pod)).copied();
-            let stage = match self.hosts.get(host(pod)) {
-                None => continue,
-                Some(HostState::Up) if !is_terminating(pod) => self.run_pod(pod, previous, objects, shared),
-                // Only the pods of nodes tolerate an unreachable host.
-                Some(HostState::Off) if Role::of(name(pod)).is_some() => Stage::Unreachable,
-                Some(_) => {
-                    requests.push(Request::delete_object("pods", pod).immediately());
-                    continue;
-                }
-            };
-            self.stages.insert(uid(pod).to_owned(), stage);
-            if previous != Some(stage) {
-                requests.push(Request::status("pods", pod, &self.pod_status(pod, stage)));
+        let mut stages = std::mem::take(&mut self.stages);
+        let changed = sync_pods(&mut stages, objects, |pod, previous| match *self.hosts.get(host(pod))? {
+            HostState::Up if !is_terminating(pod) => Some(self.run_pod(pod, previous, objects, shared)),
+            // Only the pods of nodes tolerate an unreachable host.
+            HostState::Off if Role::of(name(pod)).is_some() => Some(Stage::Unreachable),
+            _ => {
+                requests.push(Request::delete_object("pods", pod).immediately());
+                None
             }
+        });
+        self.stages = stages;
+        for (pod, stage) in changed {
+            let address = self.processes.get(uid(pod)).map(|process| process.address);
+            let report = || self.volume_of(pod).unwrap().keys.report(CHAIN_ID);
+            requests.push(Request::status("pods", pod, &status(pod, &stage, Detail::Full, address, report)));
         }
         self.processes.retain(|pod, _| self.stages.get(pod) >= Some(&Stage::Running));
         requests
     }
 
-    fn run_pod(&mut self, pod: &Value, previous: Option<Stage>, objects: &ClusterState, shared: &Shared) -> Stage {
-        if previous <= Some(Stage::Mounting) && !can_mount(pod, objects) {
+    fn run_pod(&mut self, pod: &Value, previous: Option<&Stage>, objects: &ClusterState, shared: &Shared) -> Stage {
+        if previous <= Some(&Stage::Mounting) && !can_mount(pod, objects) {
             return Stage::Mounting;
         }
         if Role::of(name(pod)).is_none() {
@@ -86,64 +75,8 @@ impl Simulation {
         }
         match text(pod, "/spec/containers/0/image").rsplit(':').next() {
             Some(MISTYPED) => Stage::PullFailed,
-            Some(CRASHING) => Stage::Crashing,
+            Some(CRASHING) => Stage::Crashing(1, String::new()),
             _ => self.start_node(pod, objects, shared).map_or(Stage::WaitingForGenesis, |()| Stage::Running),
         }
-    }
-
-    fn pod_status(&self, pod: &Value, stage: Stage) -> Value {
-        let now = Timestamp::now().to_string();
-        let condition = |type_: &str| {
-            let status = if stage == Stage::Ready { "True" } else { "False" };
-            let same =
-                items(&pod["status"]["conditions"]).iter().find(|one| one["type"] == type_ && one["status"] == status);
-            same.cloned().unwrap_or_else(|| json!({"type": type_, "status": status, "lastTransitionTime": now}))
-        };
-        if stage == Stage::Unreachable {
-            // The node lifecycle controller changes nothing else.
-            return json!({"conditions": [condition("Ready")]});
-        }
-        let waits_in_init = items(&pod["spec"]["initContainers"]).iter().any(|init| init["name"] == "genesis");
-        let container = |spec: &Value, is_init: bool| {
-            let waiting = |reason: &str| json!({"waiting": {"reason": reason, "message": spec["image"]}});
-            let mut status = json!({
-                "name": spec["name"], "image": spec["image"], "imageID": "", "restartCount": 0,
-                "ready": stage == Stage::Ready, "started": !is_init && stage >= Stage::Running,
-            });
-            status["state"] = match (stage, text(spec, "/name")) {
-                (Stage::PullFailed, "key") => waiting("ImagePullBackOff"),
-                (Stage::Mounting | Stage::PullFailed, _) => waiting("PodInitializing"),
-                (Stage::WaitingForGenesis, "node") if waits_in_init => waiting("PodInitializing"),
-                (Stage::WaitingForGenesis, "genesis") => json!({"running": {"startedAt": now}}),
-                (_, "key") => {
-                    let reported = pod.pointer("/status/initContainerStatuses/0/state/terminated").cloned();
-                    let report =
-                        || json!({"exitCode": 0, "message": self.volume_of(pod).unwrap().keys.report(CHAIN_ID)});
-                    json!({"terminated": reported.unwrap_or_else(report)})
-                }
-                _ if is_init => json!({"terminated": {"exitCode": 0}}),
-                (Stage::Crashing, _) => {
-                    status["restartCount"] = json!(2);
-                    status["lastState"] = json!({"terminated": {"exitCode": 1, "reason": "Error", "finishedAt": now}});
-                    waiting("CrashLoopBackOff")
-                }
-                _ => json!({"running": {"startedAt": now}}),
-            };
-            status
-        };
-        let statuses = |list: &str| -> Value {
-            items(&pod["spec"][list]).iter().map(|spec| container(spec, list == "initContainers")).collect()
-        };
-        let mut status = json!({
-            "phase": if stage >= Stage::Crashing { "Running" } else { "Pending" },
-            "conditions": [condition("Ready"), condition("ContainersReady")],
-            "initContainerStatuses": statuses("initContainers"),
-            "containerStatuses": statuses("containers"),
-        });
-        if let Some(process) = self.processes.get(uid(pod)) {
-            status["podIP"] = json!(process.address);
-            status["podIPs"] = json!([{"ip": process.address}, {"$patch": "replace"}]);
-        }
-        status
     }
 }

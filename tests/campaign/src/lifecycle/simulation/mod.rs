@@ -16,8 +16,9 @@ use std::{
 };
 
 use bizra_ledger::Member;
+use bizra_test_kubernetes::stages::Stages;
 
-use self::{chain::Chain, hosts::HostState, kubelet::Stage};
+use self::{chain::Chain, hosts::HostState};
 pub(super) use self::{chain::Key, nodes::Process, volumes::Volume};
 use super::api::{ClusterState, Request};
 
@@ -32,8 +33,7 @@ pub(super) struct Simulation {
     pub volumes: BTreeMap<String, Volume>,
     /// The running nodes, by the UID of their pod.
     pub processes: BTreeMap<String, Process>,
-    /// The stage that each pod last reported, by its UID.
-    stages: BTreeMap<String, Stage>,
+    stages: Stages,
     /// The UIDs of all PVCs that ever got a volume.
     provisioned: BTreeSet<String>,
     chain: Option<Chain>,

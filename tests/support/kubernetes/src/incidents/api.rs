@@ -190,8 +190,13 @@ impl Objects {
 
     /// Reads all observed objects.
     pub async fn read(&self) -> Result<ClusterState, kube::Error> {
+        self.read_kinds(&OBSERVED).await
+    }
+
+    /// Reads the objects of these kinds, in this order.
+    pub async fn read_kinds(&self, plurals: &[&str]) -> Result<ClusterState, kube::Error> {
         let mut state = ClusterState::new();
-        for plural in OBSERVED {
+        for plural in plurals {
             let list = self.list(plural).await?;
             state.extend(items(&list["items"]).iter().map(|one| (format!("{plural}/{}", name(one)), one.clone())));
         }
