@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bizra_test_support::Metrics;
 use kube::Client;
 use tokio::task::JoinHandle;
 
@@ -247,8 +248,7 @@ async fn poll(client: Client, validator: String, path: String, record: Arc<Mutex
 
 /// Parses an integer metric from the Prometheus text format.
 pub fn metric(text: &str, name: &str) -> Option<u64> {
-    let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?;
-    let value: f64 = value.trim().parse().ok()?;
+    let value = Metrics(text.to_owned()).value(name)?;
     // Heights and seconds are far below 2^53, and never negative.
     #[allow(clippy::cast_sign_loss)]
     (value >= 0.0).then_some(value as u64)

@@ -1,6 +1,7 @@
 #![allow(clippy::unwrap_used)]
 
 use bizra_proto::ceremony::GenesisAccount;
+use bizra_test_support::Metrics;
 use bizra_transaction::{ChainId, Transfer};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -31,7 +32,9 @@ fn summary((status, body): &(u16, Value)) -> Vec<&str> {
 
 fn metric(node: &OneNode, series: &str) -> u64 {
     let text = prometheus::TextEncoder::new().encode_to_string(&node.registry.gather()).unwrap();
-    text.lines().find_map(|line| line.strip_prefix(series)).unwrap().trim().parse().unwrap()
+    let metrics = Metrics(text);
+    assert!(metrics.value(series).is_some(), "{series} is missing");
+    metrics.count(series, &[])
 }
 
 const ADMITTED: &str = "bizra_transaction_admitted_total";
