@@ -113,6 +113,7 @@ fn of_category(leaf: &Leaf, sort: Category) -> Vec<Option<Value>> {
                     .filter(|choice| *choice != values[0])
                     .collect::<Vec<_>>(),
             );
+            values.extend(values[0].as_bool().map(|first| json!(!first)));
             // Try the other choices first, because the default changes nothing.
             values.reverse();
             given(values)
