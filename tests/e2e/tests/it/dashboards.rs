@@ -13,7 +13,7 @@ use bizra_e2e::{
 };
 use bizra_test_services::monitoring::{
     Rules,
-    dashboard::{draw, read},
+    dashboard::{read, save_picture},
 };
 use bizra_test_support::http::Client;
 use serde_json::json;
@@ -48,7 +48,6 @@ async fn every_dashboard_panel_has_data_for_a_running_network() -> Result<(), Sc
     tokio::time::sleep(Duration::from_secs(SECONDS).saturating_sub(started.elapsed())).await;
     load.abort();
 
-    let pictures = std::env::var_os("PICTURES").map(std::path::PathBuf::from);
     let mut empty = Vec::new();
     for name in ["network", "node", "operator"] {
         let dashboard = read(name, &scenario.namespace);
@@ -57,10 +56,7 @@ async fn every_dashboard_panel_has_data_for_a_running_network() -> Result<(), Sc
         let expressions = expressions.filter(|expression| !expression.contains("bizra_backup_"));
         let silent = expressions.filter(|expression| prometheus.query_range(expression, SECONDS).1.is_empty());
         empty.extend(silent.cloned());
-        if let Some(directory) = &pictures {
-            let picture = draw(&dashboard, &prometheus, SECONDS);
-            std::fs::write(directory.join(format!("dashboard-{name}.svg")), picture).unwrap();
-        }
+        save_picture(name, &scenario.namespace, &prometheus, SECONDS);
     }
     assert!(empty.is_empty(), "these queries return no data: {empty:#?}");
     scenario.remove().await

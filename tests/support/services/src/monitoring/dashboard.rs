@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 use std::fs;
+use std::path::Path;
 
 use serde_json::Value;
 
@@ -107,8 +108,16 @@ fn number(value: f64, unit: &str) -> String {
     }
 }
 
+/// Writes a picture of a dashboard for the manual, if the environment variable `PICTURES` names a directory.
+pub fn save_picture(name: &str, namespace: &str, prometheus: &Prometheus, seconds: u64) {
+    if let Some(directory) = std::env::var_os("PICTURES") {
+        let picture = draw(&read(name, namespace), prometheus, seconds);
+        fs::write(Path::new(&directory).join(format!("dashboard-{name}.svg")), picture).unwrap();
+    }
+}
+
 /// Renders the last `seconds` seconds of a dashboard as SVG.
-pub fn draw(Dashboard { title, panels }: &Dashboard, prometheus: &Prometheus, seconds: u64) -> String {
+fn draw(Dashboard { title, panels }: &Dashboard, prometheus: &Prometheus, seconds: u64) -> String {
     let bottom = panels.iter().map(|panel| panel.place[1] + panel.place[3]).fold(0.0, f64::max);
     let (width, height) = (24.0 * CELL.0, bottom * CELL.1 + 40.0);
     let mut svg = format!(
