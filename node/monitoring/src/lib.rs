@@ -1,9 +1,10 @@
-//! Observability code shared by nodes, projections and the operator: the log format, and a metrics registry that can
-//! list its metrics.
+//! Observability code shared by nodes, projections and the operator: the log format, a metrics registry that can list
+//! its metrics, and a parser for them.
 
 pub mod logging;
 mod registry;
 mod renamed;
+pub mod samples;
 pub mod version;
 
 pub use logging::LogFormat;

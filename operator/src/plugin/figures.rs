@@ -1,5 +1,6 @@
 //! Parses the status that a node reports in its metrics.
 
+use bizra_monitoring::samples;
 use serde::Serialize;
 
 use super::members::MemberMetrics;
@@ -46,21 +47,13 @@ pub struct NodeMetrics {
     pub connected_peers: Option<u64>,
 }
 
-/// The value of a label in a line such as `name{label="value"} 1`.
-pub(super) fn label<'a>(line: &'a str, name: &str) -> Option<&'a str> {
-    line.split_once(&format!("{name}=\""))?.1.split_once('"').map(|(value, _)| value)
-}
-
 impl NodeMetrics {
     /// Parses the Prometheus text format. Returns `None` if the metrics are not from a node.
     pub fn parse(text: &str) -> Option<Self> {
-        let raw_value =
-            |name: &str| text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).map(str::trim);
-        let value = |name: &str| raw_value(name)?.parse::<f64>().ok();
-        let whole = |name: &str| raw_value(name)?.parse::<u64>().ok();
-        let labeled = |name: &str| {
-            text.lines()
-                .find(|line| line.strip_prefix(name).is_some_and(|rest| rest.starts_with('{') && rest.ends_with(" 1")))
+        let value = |name: &str| samples::value::<f64>(text, name);
+        let whole = |name: &str| samples::value::<u64>(text, name);
+        let current = |name: &str, label: &str| {
+            samples::of(text, name).find(|sample| sample.value::<u8>() == Some(1))?.label(label).map(ToOwned::to_owned)
         };
         let used = |total: f64| Some(1.0 - value("bizra_volume_free_bytes")? / total);
         Some(Self {
@@ -71,13 +64,13 @@ impl NodeMetrics {
             total_power: whole("bizra_total_power"),
             available_power: whole("bizra_peering_available_power").filter(|power| *power > 0),
             members: MemberMetrics::parse(text),
-            signing: labeled("bizra_signing_state").and_then(|line| label(line, "state")).map(ToOwned::to_owned),
+            signing: current("bizra_signing_state", "state"),
             stalled_seconds: value("bizra_consensus_stalled_seconds_total"),
             certificate_not_after_seconds: whole("bizra_certificate_not_after_seconds")
                 .and_then(|end| i64::try_from(end).ok())
                 .filter(|end| *end > 0),
             volume_used: value("bizra_volume_total_bytes").filter(|total| *total > 0.0).and_then(used),
-            version: labeled("bizra_build_info").and_then(|line| label(line, "version")).map(ToOwned::to_owned),
+            version: current("bizra_build_info", "version"),
             view: whole("bizra_view"),
             applied: whole("bizra_ledger_receipts_total{outcome=\"Applied\"}"),
             cpu_seconds: value("process_cpu_seconds_total"),

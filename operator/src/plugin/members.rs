@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use bizra_monitoring::samples::{self, Sample};
 use serde::Serialize;
-
-use super::figures::label;
 
 /// One node's view of the members. Each map is keyed by the owner's address.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -25,14 +24,13 @@ pub struct MemberMetrics {
 impl MemberMetrics {
     /// Returns `None` for a node without peering, and for an older release.
     pub(super) fn parse(text: &str) -> Option<Self> {
-        let series =
-            |name: &'static str| text.lines().filter_map(move |line| line.strip_prefix(name)?.rsplit_once(' '));
-        let of_owner = |(labels, value): (&str, &str)| Some((label(labels, "owner")?.to_owned(), value.parse().ok()?));
+        let series = |name: &'static str| samples::of(text, name);
+        let of_owner = |sample: Sample<'_>| Some((sample.label("owner")?.to_owned(), sample.value()?));
         let by_owner = |name| series(name).filter_map(of_owner).collect();
-        let link = |(labels, _)| Some((label(labels, "validator")?.to_owned(), label(labels, "peer")?.to_owned()));
+        let link = |sample: Sample<'_>| Some((sample.label("validator")?.to_owned(), sample.label("peer")?.to_owned()));
         series("bizra_peering_validator_power").next()?;
         Some(Self {
-            excluded_power: series("bizra_peering_excluded_power").next()?.1.parse().ok()?,
+            excluded_power: series("bizra_peering_excluded_power").next()?.value()?,
             broken_links: series("bizra_peering_broken_link").filter_map(link).collect(),
             clock_offset_seconds: by_owner("bizra_peering_clock_offset_seconds"),
             served_bytes: by_owner("bizra_member_served_bytes_total"),

@@ -1,4 +1,6 @@
-//! A parser for the Prometheus text format.
+//! Scrapes metrics, and computes their sums and quantiles.
+
+use bizra_monitoring::samples::{self, Sample};
 
 use crate::http;
 
@@ -14,7 +16,7 @@ impl Metrics {
 
     /// Returns the value of a metric without labels.
     pub fn value(&self, name: &str) -> Option<f64> {
-        self.samples(name).find(|(labels, _)| labels.is_empty()).map(|(_, value)| value)
+        samples::value(&self.0, name)
     }
 
     /// Returns [`Self::sum`] as an integer, for counters and for gauges that count.
@@ -23,18 +25,13 @@ impl Metrics {
         self.sum(name, labels) as u64
     }
 
-    fn samples<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a str, f64)> {
-        self.0.lines().filter_map(move |line| {
-            let rest = line.strip_prefix(name)?;
-            let (labels, value) = rest.rsplit_once(' ')?;
-            (labels.is_empty() || labels.starts_with('{')).then_some((labels, value.parse().ok()?))
-        })
+    fn matching<'a>(&'a self, name: &'a str, labels: &[&str]) -> impl Iterator<Item = Sample<'a>> {
+        samples::of(&self.0, name).filter(move |sample| labels.iter().all(|label| sample.labels.contains(label)))
     }
 
     /// Returns the sum of all samples of a metric whose labels contain all of `labels`.
     pub fn sum(&self, name: &str, labels: &[&str]) -> f64 {
-        let matching = self.samples(name).filter(|(found, _)| labels.iter().all(|label| found.contains(label)));
-        matching.map(|(_, value)| value).sum()
+        self.matching(name, labels).filter_map(Sample::value::<f64>).sum()
     }
 
     /// Returns the upper bound of the histogram bucket that contains the quantile `share`, or zero if there are no
@@ -42,11 +39,9 @@ impl Metrics {
     pub fn quantile(&self, name: &str, labels: &[&str], share: f64) -> f64 {
         let name = format!("{name}_bucket");
         let mut buckets: Vec<(f64, f64)> = Vec::new();
-        for (found, count) in self.samples(&name).filter(|(found, _)| labels.iter().all(|label| found.contains(label)))
-        {
-            let Some((_, rest)) = found.split_once("le=\"") else { continue };
-            let bound = rest.split('"').next().unwrap_or_default();
-            let bound = if bound == "+Inf" { f64::INFINITY } else { bound.parse().unwrap_or(f64::INFINITY) };
+        for sample in self.matching(&name, labels) {
+            let (Some(bound), Some(count)) = (sample.label("le"), sample.value::<f64>()) else { continue };
+            let bound = bound.parse().unwrap_or(f64::INFINITY);
             match buckets.iter_mut().find(|(known, _)| known.total_cmp(&bound).is_eq()) {
                 Some((_, sum)) => *sum += count,
                 None => buckets.push((bound, count)),

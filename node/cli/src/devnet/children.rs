@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use bizra_monitoring::samples;
 use bizra_proto::ceremony::GenesisAccount;
 use bizra_proto::exit::Termination;
 use bytes::Bytes;
@@ -84,7 +85,7 @@ impl Nodes {
         let mut lines = Vec::new();
         for node in &mut self.0 {
             if let Some((200, metrics)) = get(node.monitoring, "/metrics").await {
-                let value = |name: &str| metric(&metrics, name).unwrap_or("?").to_owned();
+                let value = |name: &str| samples::value(&metrics, name).unwrap_or_else(|| "?".to_owned());
                 let (height, view) = (value("bizra_finalized_height"), value("bizra_view"));
                 lines.push(format!("  {}  finalised height {height}  view {view}", node.name));
             }
@@ -231,20 +232,4 @@ async fn get(address: SocketAddr, path: &str) -> Option<(u16, String)> {
         Some((head.status.as_u16(), String::from_utf8(body.to_vec()).ok()?))
     };
     tokio::time::timeout(ANSWER_TIMEOUT, answer).await.ok().flatten()
-}
-
-fn metric<'a>(metrics: &'a str, name: &str) -> Option<&'a str> {
-    metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_metric_is_found_by_its_whole_name() {
-        let metrics = "# HELP bizra_view Current view.\nbizra_views_total 9\nbizra_view 7\n";
-        assert_eq!(metric(metrics, "bizra_view"), Some("7"));
-        assert_eq!(metric(metrics, "bizra"), None);
-    }
 }
