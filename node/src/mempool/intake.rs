@@ -167,7 +167,9 @@ impl<F: Fn(&Address) -> usize> Gate<F> {
                 if !before.has_room_for(slots) {
                     let waits = match origin {
                         Origin::Request(_) => self.now < source.arrived + REQUEST_WAIT_MAX,
-                        Origin::Stream(_) => item.answer.sink().is_some_and(|sink| !sink.is_closed()),
+                        Origin::Stream(_) if item.answer.sink().is_some_and(|sink| !sink.is_closed()) => true,
+                        // The client has disconnected, so nobody would receive a rejection.
+                        Origin::Stream(_) => return source.items.clear(),
                         Origin::Relay(_) => false,
                     };
                     if waits {

@@ -123,6 +123,11 @@ async fn more_senders_than_the_chain_serves_wait_at_their_clients_and_a_short_re
     let first = world.batch().await;
     world.finalize(&first[..4]);
     assert_eq!(results(&mut events, 1).await, [Ok(())], "the room of four transactions is enough");
+
+    drop(streams);
+    assert_eq!(reasons(&world.pool, vec![Bytes::from_static(b"noise")]).await, ["UnknownVersion"]);
+    let busy = world.pool.shared.metrics.rejected.with_label_values(&["Busy"]).get();
+    assert_eq!(busy, 2, "the waiting transactions of closed streams are not rejections");
 }
 
 /// A slow machine lowers the rate, so it cannot fail this test.
