@@ -23,7 +23,7 @@ use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::grpc_events::EventsService;
-use super::grpc_submissions::{Answers, SubmissionsService, answers, one_by_one, open};
+use super::grpc_submissions::{Answers, SubmissionsService, one_by_one, open};
 use super::light::{LinkPage, PageQuery, Wanted};
 use super::metrics::Call;
 use super::queries::{FinalizedBlock, MinHeight, QueryError};
@@ -89,6 +89,7 @@ pub async fn serve_grpc(
     let statements = StatementsServer::new(LedgerService { gateway: gateway.clone() })
         .max_decoding_message_size(ACCOUNTS_REQUEST_MAX_BYTES);
     let limits = axum::middleware::from_fn_with_state(gateway.limits.clone(), fairness::limit_grpc);
+    let closing = gateway.closing.clone();
     let routes = Routes::new(health_service)
         .add_service(reflection)
         .add_service(reflection_alpha)
@@ -116,7 +117,10 @@ pub async fn serve_grpc(
     let cut = async move {
         shutdown.await;
         stop.send_replace(true);
-        tokio::time::sleep(SHUTDOWN_GRACE).await;
+        // Streams first get the last receipts, and then their status while the connection is still open.
+        tokio::time::sleep(SHUTDOWN_GRACE / 2).await;
+        closing.send_replace(true);
+        tokio::time::sleep(SHUTDOWN_GRACE / 2).await;
     };
     let report = async move {
         loop {
@@ -211,7 +215,7 @@ impl Ledger for LedgerService {
         request: Request<Streaming<v1::SubmitRequest>>,
     ) -> Result<Response<Self::SubmitStreamStream>, Status> {
         let call = self.call("SubmitStream");
-        call.answer(Ok(answers(open(&self.gateway, request, Naming::ById), one_by_one)))
+        call.answer(Ok(open(&self.gateway, request, Naming::ById, one_by_one)))
     }
 
     async fn get_transaction(
@@ -403,7 +407,9 @@ impl From<QueryError> for Status {
     fn from(error: QueryError) -> Self {
         let message = error.to_string();
         match error {
-            QueryError::NotFound(_) | QueryError::NoReceiptSince { .. } => Self::not_found(message),
+            QueryError::NotFound(_) | QueryError::NotYet(_) | QueryError::NoReceiptSince { .. } => {
+                Self::not_found(message)
+            }
             QueryError::Invalid(_) => Self::invalid_argument(message),
             QueryError::Pruned { .. } | QueryError::HistoryPruned(_) | QueryError::Future { .. } => {
                 Self::out_of_range(message)

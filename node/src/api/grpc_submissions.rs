@@ -5,13 +5,18 @@ use std::pin::Pin;
 use bizra_proto::v1;
 use bizra_proto::v1::submissions_server::Submissions;
 use futures::{Stream, StreamExt as _, stream};
+use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::Gateway;
 use super::grpc::trace_of;
 use crate::mempool::{Admission, Naming, REQUEST_TRANSACTIONS_MAX, StreamEvent, StreamEvents, StreamSubmitter};
+use crate::shutdown::stopped;
 use crate::state::Receipt;
 use crate::supervision;
+
+const STOPPING: &str =
+    "the node is stopping; resend the transactions without a final result to another node, unchanged";
 
 /// The response side of a stream.
 pub(super) type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -29,12 +34,17 @@ impl Submissions for SubmissionsService {
         request: Request<Streaming<v1::SubmitRequest>>,
     ) -> Result<Response<Self::SubmitStream>, Status> {
         let call = self.gateway.metrics.call("Submissions.Submit");
-        call.answer(Ok(answers(open(&self.gateway, request, Naming::ByNumber), progress)))
+        call.answer(Ok(open(&self.gateway, request, Naming::ByNumber, progress)))
     }
 }
 
-/// Starts forwarding a client's requests to the pool.
-pub(super) fn open(gateway: &Gateway, request: Request<Streaming<v1::SubmitRequest>>, naming: Naming) -> StreamEvents {
+/// Starts forwarding a client's requests to the pool, and returns the responses.
+pub(super) fn open<T: Send + 'static>(
+    gateway: &Gateway,
+    request: Request<Streaming<v1::SubmitRequest>>,
+    naming: Naming,
+    messages: fn(StreamEvent) -> Vec<T>,
+) -> Answers<T> {
     let (submitter, events) = gateway.client_pool().stream(trace_of(gateway, &request, usize::MAX), naming);
     let streams = gateway.metrics.streams.clone();
     streams.inc();
@@ -42,7 +52,7 @@ pub(super) fn open(gateway: &Gateway, request: Request<Streaming<v1::SubmitReque
         forward(request.into_inner(), submitter).await;
         streams.dec();
     }));
-    events
+    answers(events, gateway.closing.subscribe(), messages)
 }
 
 /// Forwards requests until the client finishes, disconnects or stops reading.
@@ -59,15 +69,24 @@ async fn forward(mut requests: Streaming<v1::SubmitRequest>, mut submitter: Stre
     }
 }
 
-/// The events of a stream as messages.
-pub(super) fn answers<T: Send + 'static>(events: StreamEvents, messages: fn(StreamEvent) -> Vec<T>) -> Answers<T> {
-    let grouped = stream::unfold(Some(events), move |events| async move {
-        let mut events = events?;
-        let (group, events): (Vec<Result<T, Status>>, _) = match events.next().await? {
-            Ok(event) => (messages(event).into_iter().map(Ok).collect(), Some(events)),
-            Err(overflowed) => (vec![Err(Status::resource_exhausted(overflowed.to_string()))], None),
+/// The events of a stream as messages, until the node closes it.
+fn answers<T: Send + 'static>(
+    events: StreamEvents,
+    closing: watch::Receiver<bool>,
+    messages: fn(StreamEvent) -> Vec<T>,
+) -> Answers<T> {
+    let grouped = stream::unfold(Some((events, Box::pin(stopped(closing)))), move |state| async move {
+        let (mut events, mut closed) = state?;
+        let next = tokio::select! {
+            biased;
+            () = &mut closed => Err(Status::unavailable(STOPPING)),
+            next = events.next() => next?.map_err(|overflowed| Status::resource_exhausted(overflowed.to_string())),
         };
-        Some((stream::iter(group), events))
+        let (group, state): (Vec<Result<T, Status>>, _) = match next {
+            Ok(event) => (messages(event).into_iter().map(Ok).collect(), Some((events, closed))),
+            Err(status) => (vec![Err(status)], None),
+        };
+        Some((stream::iter(group), state))
     });
     Box::pin(grouped.flatten())
 }
@@ -141,6 +160,7 @@ mod tests {
     use bizra_transaction::{TraceId, TransactionId};
 
     use super::*;
+    use crate::shutdown::stopped;
     use crate::state::Failure;
 
     #[test]

@@ -447,7 +447,7 @@ pub(super) async fn block(
 ) -> Result<Json<BlockBody>, Problem> {
     let block = match number_or_latest(height, "a height")? {
         Some(height) => gateway.block(height).await?,
-        None => gateway.blocks(None, 1).await?.pop().ok_or(QueryError::NotFound("no block is finalized yet"))?,
+        None => gateway.blocks(None, 1).await?.pop().ok_or(QueryError::NotYet("no block is finalized yet"))?,
     };
     Ok(Json(block.into()))
 }

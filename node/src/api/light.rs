@@ -16,6 +16,7 @@ use super::Gateway;
 use super::http::number_or_latest;
 use super::problem::Problem;
 use super::queries::QueryError;
+use crate::state::checkpoint_of;
 use crate::storage::StorageError;
 
 /// Maximum links in one response. With 128 validators, a link is 22 KB.
@@ -72,9 +73,13 @@ impl Gateway {
                 Wanted::Latest => last,
                 Wanted::Height(height) => Height(height),
                 Wanted::Naming(checkpoint) => {
+                    let named = gateway.blocks.block(last)?.map_or(0, |block| block.header.checkpoint.height.0);
                     match gateway.blocks.header_naming(Height(checkpoint), Height(oldest))? {
                         Some(height) => height,
                         None if checkpoint < oldest => return Ok(Err(QueryError::Pruned { oldest })),
+                        None if checkpoint > named && checkpoint.is_multiple_of(checkpoint_of(1)) => {
+                            return Ok(Err(QueryError::NotYet("no finalized header names this checkpoint yet")));
+                        }
                         None => return Ok(Err(QueryError::NotFound("no finalized header names this checkpoint"))),
                     }
                 }
@@ -82,6 +87,8 @@ impl Gateway {
             let headers = gateway.blocks.finalized_headers(from)?;
             let missing = if from.0 < oldest {
                 QueryError::Pruned { oldest }
+            } else if from > last {
+                QueryError::NotYet("this height is not finalized yet")
             } else {
                 QueryError::NotFound("no finalization certificate is close enough to this header")
             };
@@ -171,7 +178,7 @@ pub(super) async fn epoch(
 ) -> Result<Json<LinkBody>, Problem> {
     let Path(epoch) = epoch.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
     let link = gateway.links(PageQuery { from: epoch, limit: Some(1), changes_only: false }).await?.links.pop();
-    let link = link.ok_or(QueryError::NotFound("this epoch has not ended, or its end is not stored here"))?;
+    let link = link.ok_or(QueryError::NotYet("this node has not seen the end of this epoch"))?;
     Ok(Json(link_body(link)?))
 }
 
@@ -193,7 +200,7 @@ pub(super) async fn epochs(
 async fn answer(gateway: &Gateway, wanted: Wanted) -> Result<Json<HeadersBody>, Problem> {
     let headers = gateway.headers(wanted).await?;
     let ends = headers.blocks.first().zip(headers.blocks.last());
-    let (first, last) = ends.ok_or(QueryError::NotFound("no header is finalized yet"))?;
+    let (first, last) = ends.ok_or(QueryError::NotYet("no header is finalized yet"))?;
     Ok(Json(HeadersBody {
         from: first.height.0,
         to: last.height.0,

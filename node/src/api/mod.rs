@@ -49,7 +49,7 @@ use std::time::Duration;
 
 use bizra_simplex::types::Digest;
 use bizra_transaction::ChainId;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tonic::transport::Channel;
 
 use self::fairness::Limits;
@@ -109,6 +109,8 @@ pub struct Gateway {
     history: Option<Channel>,
     traces: Traces,
     status: Option<StatusHandle>,
+    /// Ends the submission streams, whose clients would otherwise keep them open.
+    closing: watch::Sender<bool>,
 }
 
 impl Gateway {
@@ -139,6 +141,7 @@ impl Gateway {
             history: None,
             traces: Traces::default(),
             status: None,
+            closing: watch::Sender::new(false),
         }
     }
 

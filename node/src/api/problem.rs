@@ -109,6 +109,7 @@ impl From<QueryError> for Problem {
         let retry = matches!(
             error,
             QueryError::Future { .. }
+                | QueryError::NotYet(_)
                 | QueryError::Behind { .. }
                 | QueryError::HistoryBehind { .. }
                 | QueryError::LinksBehind { .. }
@@ -116,7 +117,9 @@ impl From<QueryError> for Problem {
         );
         let (status, reason) = match error {
             // Not 410: the transaction may be pending, and clients poll on 404.
-            QueryError::NotFound(_) | QueryError::NoReceiptSince { .. } => (StatusCode::NOT_FOUND, "NotFound"),
+            QueryError::NotFound(_) | QueryError::NotYet(_) | QueryError::NoReceiptSince { .. } => {
+                (StatusCode::NOT_FOUND, "NotFound")
+            }
             QueryError::Invalid(_) => (StatusCode::BAD_REQUEST, "BadRequest"),
             QueryError::Pruned { .. } | QueryError::HistoryPruned(_) => (StatusCode::GONE, "Pruned"),
             QueryError::Future { .. } => (StatusCode::NOT_FOUND, "FutureHeight"),

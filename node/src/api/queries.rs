@@ -46,6 +46,9 @@ impl MinHeight {
 pub(super) enum QueryError {
     #[error("{0}")]
     NotFound(&'static str),
+    /// The item will exist once the chain has advanced.
+    #[error("{0}; retry later")]
+    NotYet(&'static str),
     #[error(
         "this node keeps heights from {oldest} on, and no finalized transaction in them has this id; it may be \
          pending or in an older block, which a node with longer retention can tell"
@@ -53,8 +56,8 @@ pub(super) enum QueryError {
     NoReceiptSince { oldest: u64 },
     #[error("this node keeps heights from {oldest} on; query a node with longer retention")]
     Pruned { oldest: u64 },
-    #[error("the last executed height is {executed}; retry later")]
-    Future { executed: u64 },
+    #[error("this request needs height {needed}, but the last executed height is {executed}; retry later")]
+    Future { needed: u64, executed: u64 },
     #[error("this node is at height {executed}, below {minimum}; retry shortly, or query another node")]
     Behind { executed: u64, minimum: u64 },
     #[error("the account history is at height {written}, below {minimum}; retry shortly")]
@@ -160,7 +163,9 @@ impl Gateway {
         match self.read(move |gateway| read(&gateway.ledger)).await? {
             AtHeight::Found(value, height) => Ok((value, height)),
             AtHeight::Pruned { oldest } => Err(QueryError::Pruned { oldest }),
-            AtHeight::Future { executed } => Err(QueryError::Future { executed }),
+            AtHeight::Future { executed } => {
+                Err(QueryError::Future { needed: height.unwrap_or(executed + 1), executed })
+            }
         }
     }
 
@@ -276,13 +281,13 @@ impl Gateway {
             let found = self.read(move |gateway| Ok((gateway.ledger.checkpoint(height)?, gateway.ledger.oldest()?)));
             return match found.await? {
                 (Some(checkpoint), _) => Ok(checkpoint),
-                (None, _) if height > executed => Err(QueryError::Future { executed }),
+                (None, _) if height > executed => Err(QueryError::Future { needed: height, executed }),
                 (None, oldest) if height < oldest => Err(QueryError::Pruned { oldest }),
                 (None, _) if !height.is_multiple_of(checkpoint_of(1)) => {
                     Err(QueryError::NotFound("only heights divisible by 16 are checkpoints"))
                 }
                 (None, _) if Instant::now() >= deadline => {
-                    Err(QueryError::Future { executed: height.saturating_sub(1) })
+                    Err(QueryError::Future { needed: height, executed: height.saturating_sub(1) })
                 }
                 (None, _) => {
                     tokio::time::sleep(SEAL_POLL_INTERVAL).await;
@@ -298,15 +303,17 @@ impl Gateway {
         let found = self.read(move |gateway| {
             let Some(record) = gateway.ledger.transaction(&id)? else { return Ok(None) };
             let height = record.receipt.height;
+            // If this were read last, a checkpoint that is executed in between would make the proof seem pruned.
+            let executed = gateway.ledger.totals()?.height;
             let ids = gateway.ordered_transactions(height)?;
             let proof = ids.map_or(Ok(None), |ids| gateway.ledger.proof(&id, &ids))?;
-            Ok(Some((proof, height, gateway.ledger.totals()?.height, gateway.ledger.oldest()?)))
+            Ok(Some((proof, height, executed, gateway.ledger.oldest()?)))
         });
         match found.await? {
             None => current.and(self.no_receipt().await),
             Some((Some(proof), ..)) => Ok(proof),
             Some((None, height, executed, _)) if checkpoint_of(height) > executed => {
-                Err(QueryError::Future { executed })
+                Err(QueryError::Future { needed: checkpoint_of(height), executed })
             }
             Some((None, _, _, oldest)) => Err(QueryError::Pruned { oldest }),
         }
@@ -363,7 +370,7 @@ impl Gateway {
         match found.await? {
             (Some(block), _) => Ok(block),
             (None, oldest) if height < oldest => Err(QueryError::Pruned { oldest }),
-            (None, _) => Err(QueryError::NotFound("no finalized block has this height")),
+            (None, _) => Err(QueryError::NotYet("no finalized block has this height")),
         }
     }
 

@@ -366,6 +366,30 @@ async fn every_submission_on_a_compact_stream_gets_exactly_one_outcome() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_shutdown_ends_a_submission_stream_with_a_status() {
+    let node = node().await;
+    let mut client = v1::submissions_client::SubmissionsClient::connect(node.grpc.clone()).await.unwrap();
+    let mut answers = client.submit(futures::stream::pending()).await.unwrap().into_inner();
+    drop(node);
+    let end = tokio::time::timeout(Duration::from_mins(1), answers.message()).await.unwrap().unwrap_err();
+    assert!(end.code() == tonic::Code::Unavailable && end.message().contains("resend"), "{end}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_parts_of_a_proof_ask_for_a_retry_only_if_they_will_exist() {
+    let node = node().await;
+    finalize(&node, 0).await;
+    for (path, retry) in
+        [("checkpoints/16/headers", true), ("checkpoints/17/headers", false), ("headers/2", true), ("epochs/0", true)]
+    {
+        let missing = get(&node, &format!("/v1/{path}")).await;
+        assert_eq!((problem(404, &missing), &missing.1["retry"]), ("NotFound", &json!(retry)), "{path}");
+    }
+    let (_, early) = get(&node, &format!("/v1/transactions/{}/proof", TransactionId::of(&transfer(0, 1)))).await;
+    assert!(early["detail"].as_str().unwrap().contains("needs height 16"), "{early}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn health_is_served() {
     let node = node().await;
     let channel = tonic::transport::Endpoint::from_shared(node.grpc.clone()).unwrap().connect().await.unwrap();

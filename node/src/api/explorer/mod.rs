@@ -93,6 +93,7 @@ impl From<QueryError> for PageError {
     fn from(error: QueryError) -> Self {
         let status = match &error {
             QueryError::NotFound(_)
+            | QueryError::NotYet(_)
             | QueryError::NoReceiptSince { .. }
             | QueryError::Future { .. }
             | QueryError::NoHistory => StatusCode::NOT_FOUND,
