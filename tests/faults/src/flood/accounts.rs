@@ -24,7 +24,7 @@ use tonic::transport::{Channel, Endpoint};
 use super::HONEST;
 use super::clients::ADDRESSES;
 use super::peer::HostileValidator;
-use super::tactics::{BALANCE, Head, Signer, Tactic, address, key};
+use super::tactics::{BALANCE, Head, Signer, Tactic, Transfers, address, key};
 use crate::layout::{CHAIN_ID, Layout};
 use crate::{FaultError, VALIDATORS};
 
@@ -34,6 +34,8 @@ pub(super) const NAME: &str = "valid transactions, tiny batches";
 const ACCOUNTS: u64 = 1_000;
 /// Interval between the single payments of an honest client, and between queries for the head of the chain.
 const INTERVAL: Duration = Duration::from_millis(50);
+/// Batches to sign in advance for each second of the phase: about twice as many as a node reads.
+const BATCHES_PER_SECOND: usize = 8_000;
 
 // The purposes from which keys are derived.
 const HOSTILE: &str = "hostile";
@@ -72,6 +74,7 @@ pub(super) struct Adversary {
     observer: Ledger,
     head: watch::Sender<Head>,
     tally: Arc<Mutex<Tally>>,
+    transfers: Transfers,
 }
 
 fn connect(from: Ipv4Addr, target: SocketAddr) -> Result<Ledger, Failure> {
@@ -103,7 +106,13 @@ impl Adversary {
         let (genesis_hash, victim) = (layout.genesis_hash, layout.keys[0]);
         let head = Head { chain, genesis_hash, height: 0, hash: genesis_hash, epoch: Epoch(0), victim };
         let observer = connect(Ipv4Addr::LOCALHOST, targets[0]).map_err(setup)?;
-        let adversary = Self { targets, observer, head: watch::Sender::new(head), tally: Arc::default() };
+        let adversary = Self {
+            targets,
+            observer,
+            head: watch::Sender::new(head),
+            tally: Arc::default(),
+            transfers: Transfers::default(),
+        };
         adversary.update_head().await.map_err(setup)?;
         Ok(adversary)
     }
@@ -125,7 +134,35 @@ impl Adversary {
         let key = key(purpose, number);
         let request = v1::GetAccountRequest { address: address(&key).0.to_vec(), height: 0 };
         let nonce = ledger.get_account(request).await?.into_inner().next_nonce;
-        Ok(Signer { key, number, nonce, head: *self.head.borrow() })
+        Ok(Signer { key, number, nonce, head: *self.head.borrow(), transfers: Arc::clone(&self.transfers) })
+    }
+
+    /// The hostile validator's index in an epoch that has begun.
+    async fn origin(&self, epoch: Epoch) -> Result<ValidatorIndex, Failure> {
+        let request = v1::GetValidatorSetRequest { epoch: Some(epoch.0) };
+        let members = self.observer.clone().get_validator_set(request).await?.into_inner().members;
+        let origin = members.iter().position(|member| member.node_name == format!("v{HONEST}"));
+        Ok(ValidatorIndex(origin.ok_or("the hostile validator is no longer a member")? as u16))
+    }
+
+    /// Signs the transfers of each account's first two requests, and the batches of this epoch and the next. The phase
+    /// signs whatever else it needs, including all that refers to a recent block.
+    pub(super) async fn sign_ahead(&self, validator: &HostileValidator, seconds: u32) -> Result<(), Failure> {
+        let mut ledger = self.observer.clone();
+        for number in 0..ACCOUNTS {
+            let mut signer = self.signer(&mut ledger, HOSTILE, number).await?;
+            for _ in 0..2 {
+                Tactic::of(number).sign(&mut signer)?;
+            }
+        }
+        let transaction = self.signer(&mut ledger, REPLAYED, 0).await?.transfer(1, &[])?;
+        let (_, current) = self.position().await?;
+        let origin = self.origin(current).await?;
+        for epoch in [current, Epoch(current.0 + 1)] {
+            let batches = validator.tiny_batches(epoch, origin, &transaction);
+            (0..BATCHES_PER_SECOND * seconds as usize).map(batches).for_each(drop);
+        }
+        self.update_head().await
     }
 
     /// Starts the phase. The hostile accounts together send `rate` transactions per second.
@@ -163,7 +200,7 @@ impl Adversary {
         let mut ledger = connect(from, target)?;
         let (mut requests, mut due) = (JoinSet::new(), Instant::now());
         for number in (first..ACCOUNTS).step_by(routes).cycle() {
-            let tactic = Tactic::ALL[(number / 2) as usize % Tactic::ALL.len()];
+            let tactic = Tactic::of(number);
             let transactions = tactic.sign(&mut self.signer(&mut ledger, HOSTILE, number).await?)?;
             due += Duration::from_secs((transactions.len() * routes) as u64) / rate;
             let (adversary, ledger) = (self.clone(), ledger.clone());
@@ -194,11 +231,7 @@ impl Adversary {
         let transaction = self.signer(&mut ledger, REPLAYED, 0).await?.transfer(1, &[])?;
         loop {
             let epoch = head.borrow().epoch;
-            let request = v1::GetValidatorSetRequest { epoch: Some(epoch.0) };
-            let members = ledger.get_validator_set(request).await?.into_inner().members;
-            let origin = members.iter().position(|member| member.node_name == format!("v{HONEST}"));
-            let origin = origin.ok_or("the hostile validator is no longer a member")?;
-            let _batches = validator.tiny_batches(epoch, ValidatorIndex(origin as u16), &transaction);
+            let _batches = validator.send(validator.tiny_batches(epoch, self.origin(epoch).await?, &transaction));
             head.wait_for(|head| head.epoch != epoch).await?;
         }
     }

@@ -9,6 +9,7 @@
 mod accounts;
 mod clients;
 mod peer;
+mod signed;
 mod tactics;
 
 use std::path::PathBuf;
@@ -160,6 +161,9 @@ impl FloodArgs {
             let runtime = start_runtime()?;
             let _inside = runtime.enter();
             let adversary = runtime.block_on(Adversary::new(&layout))?;
+            runtime
+                .block_on(adversary.sign_ahead(&hostile, self.seconds))
+                .map_err(|error| FaultError::Setup(format!("cannot prepare the attack: {error}")))?;
             phases.push(testnet.phase(accounts::NAME, quiet, || adversary.begin(&hostile, self.hostile_rate))?);
             if !testnet.passes_two_epochs(|| runtime.block_on(adversary.position()))? {
                 violations.push(format!("{}: the chain has halted", accounts::NAME));

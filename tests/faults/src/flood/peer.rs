@@ -1,6 +1,6 @@
 //! A hostile peer that uses a validator's key and certificate.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bizra_driver::wire::PeerMessage;
 use bizra_hostile::Hostile;
@@ -8,6 +8,7 @@ use bizra_hostile::frames::{expensive_requests, forgeries};
 use bizra_hostile::raw::{CONSENSUS_LANE, DATA_LANE, frame};
 use bizra_ledger::PayloadBuilder;
 use bizra_node::p2p::NetworkEvent;
+use bizra_proto::v1::Frame;
 use bizra_simplex::Message;
 use bizra_simplex::types::{Epoch, ValidatorIndex};
 use bizra_transaction::TraceId;
@@ -16,6 +17,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use super::signed::Signed;
 use crate::layout::Layout;
 use crate::watcher::listen;
 use crate::{FaultError, VALIDATORS};
@@ -34,6 +36,7 @@ pub(super) struct HostileValidator {
     hostile: Arc<Hostile>,
     /// The newest certificate that the others have sent each other.
     certificate: watch::Receiver<Bytes>,
+    batches: Arc<Signed<(Epoch, ValidatorIndex, usize), Frame>>,
     runtime: Handle,
 }
 
@@ -63,24 +66,26 @@ impl HostileValidator {
         if !first {
             return Err(FaultError::Setup("no certificate was sent".to_owned()));
         }
-        Ok(Self { hostile: Arc::new(hostile), certificate, runtime: runtime.clone() })
+        Ok(Self { hostile: Arc::new(hostile), certificate, batches: Arc::default(), runtime: runtime.clone() })
     }
 
-    /// Sends valid batches that each contain only this transaction, as fast as the other validators accept them.
-    pub(super) fn tiny_batches(&self, epoch: Epoch, origin: ValidatorIndex, transaction: &[u8]) -> JoinSet<()> {
+    /// Returns a function from sequence numbers to valid batches that each contain only this transaction.
+    pub(super) fn tiny_batches(
+        &self,
+        epoch: Epoch,
+        origin: ValidatorIndex,
+        transaction: &[u8],
+    ) -> impl Fn(usize) -> Frame + Send + Sync + use<> {
         let mut payload = PayloadBuilder::default();
         payload.push(TraceId::default(), transaction);
-        let (hostile, payload) = (Arc::clone(&self.hostile), payload.finish().unwrap_or_default());
-        // All validators get the same batches. Signing each only once leaves the CPU to the validators.
-        let signed = Mutex::new(Vec::new());
+        let (Self { hostile, batches, .. }, payload) = (self.clone(), payload.finish().unwrap_or_default());
+        move |index| batches.get((epoch, origin, index), || hostile.batch(epoch, origin, index as u64, payload.clone()))
+    }
+
+    /// Sends the same batches to all other validators, as fast as they accept them.
+    pub(super) fn send(&self, batches: impl Fn(usize) -> Frame + Send + Sync + 'static) -> JoinSet<()> {
         let _inside = self.runtime.enter();
-        self.hostile.flood(DATA_LANE, move |index| {
-            let mut signed = signed.lock().unwrap_or_else(PoisonError::into_inner);
-            if index == signed.len() {
-                signed.push(hostile.batch(epoch, origin, index as u64, payload.clone()));
-            }
-            signed[index].clone()
-        })
+        self.hostile.flood(DATA_LANE, batches)
     }
 
     fn asks(&self) -> JoinSet<()> {

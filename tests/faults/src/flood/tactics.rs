@@ -1,5 +1,7 @@
 //! The transactions of hostile accounts. All are well formed and correctly signed.
 
+use std::sync::Arc;
+
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::{Admission, Policy};
 use bizra_simplex::types::{Digest, Epoch, Signature, View};
@@ -10,6 +12,11 @@ use bizra_transaction::{
 use bytes::Bytes;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use sha2::{Digest as _, Sha256};
+
+use super::signed::Signed;
+
+/// Transfers by sender and nonce. Each account has one tactic, which determines the other fields.
+pub(super) type Transfers = Arc<Signed<(Address, u64), Result<Bytes, DecodeError>>>;
 
 /// The genesis balance of a funded account.
 pub(super) const BALANCE: u64 = 1_000_000_000;
@@ -78,6 +85,11 @@ impl Tactic {
         Self::Churn,
     ];
 
+    /// The tactic of a hostile account. Each has funded and unfunded accounts.
+    pub(super) fn of(number: u64) -> Self {
+        Self::ALL[(number / 2) as usize % Self::ALL.len()]
+    }
+
     /// Signs the transactions of this tactic.
     pub(super) fn sign(self, signer: &mut Signer) -> Result<Vec<Bytes>, DecodeError> {
         match self {
@@ -87,7 +99,8 @@ impl Tactic {
             }
             Self::ImminentExpiry => {
                 let expiry_height = signer.head.height + 1 + signer.number % 4;
-                let first = signer.transfer_until(expiry_height, 1, &[]);
+                let terms = Terms { expiry_height, ..signer.next_terms() };
+                let first = signer.transfer_on(terms, 1, &[]);
                 std::iter::once(first).chain((0..100).map(|_| signer.transfer(1, &[]))).collect()
             }
             Self::FreeTransfers => (0..100).map(|_| signer.transfer(0, &[])).collect(),
@@ -137,6 +150,7 @@ pub(super) struct Signer {
     pub(super) number: u64,
     pub(super) nonce: u64,
     pub(super) head: Head,
+    pub(super) transfers: Transfers,
 }
 
 impl Signer {
@@ -152,11 +166,12 @@ impl Signer {
 
     /// Signs a transfer to a new address.
     pub(super) fn transfer(&mut self, amount: u64, memo: &[u8]) -> Result<Bytes, DecodeError> {
-        self.transfer_until(self.head.height + LIFETIME_BLOCKS, amount, memo)
+        let terms = self.next_terms();
+        self.transfers.get((address(&self.key), terms.nonce), || self.transfer_on(terms, amount, memo))
     }
 
-    fn transfer_until(&mut self, expiry_height: u64, amount: u64, memo: &[u8]) -> Result<Bytes, DecodeError> {
-        let Terms { chain, nonce, fee, .. } = self.next_terms();
+    fn transfer_on(&self, terms: Terms, amount: u64, memo: &[u8]) -> Result<Bytes, DecodeError> {
+        let Terms { chain, nonce, fee, expiry_height } = terms;
         let recipient = Address(Sha256::digest(format!("{} {nonce}", self.number)).into());
         Transfer { chain, nonce, fee, expiry_height, recipient, amount, memo }.sign(&self.key)
     }
