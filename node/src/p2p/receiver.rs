@@ -27,6 +27,9 @@ const FRAME_WRAPPING_BYTES: usize = 16;
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 /// Budget cost of a Hello. Verifying its signature is as expensive as receiving a few dozen votes.
 const HELLO_COST_BYTES: usize = 128 * 1024;
+/// Minimum pause of a stream that exceeds its rate. The budget refills meanwhile, so the average rate is the same, but
+/// a flood does not wake the runtime and consensus every millisecond.
+const THROTTLE_PAUSE_MIN: Duration = Duration::from_millis(100);
 /// How long a failed stream keeps its slot, which slows the retries of a rejected or banned peer.
 const FAILURE_PAUSE: Duration = Duration::from_millis(200);
 /// Maximum concurrent streams per connection. A lane needs one, and another while it is being replaced.
@@ -231,7 +234,7 @@ impl Receiver {
             let deliver = async {
                 if !wait.is_zero() {
                     metrics.frames_delayed.inc();
-                    tokio::time::sleep(wait).await;
+                    tokio::time::sleep(wait.max(THROTTLE_PAUSE_MIN)).await;
                 }
                 let budget = Some(incoming.reserve(cost).await?);
                 let event = NetworkEvent::Frame(Inbound { from: peer.id, frame: payload, budget });

@@ -75,7 +75,8 @@ async fn a_flooding_peer_is_throttled_to_its_budget_and_delays_no_other_peer() {
     }
     let allowed = 2_048.0 * (1.0 + start.elapsed().as_secs_f64());
     assert!(f64::from(flooded) <= allowed, "received {flooded} frames; the budget is {allowed}");
-    assert!(alpha.count("bizra_network_frames_delayed_total", &["consensus"]) > 0);
+    let pauses = alpha.count("bizra_network_frames_delayed_total", &["consensus"]);
+    assert!((1..=u64::from(flooded) / 100).contains(&pauses), "{flooded} frames came with {pauses} pauses");
     flood.abort();
 }
 
