@@ -15,22 +15,43 @@ pub const BATCH_INTERVAL_MILLISECONDS: u64 = 5;
 /// A whole quota may arrive at once, as an honest origin's backlog does after a partition.
 const BURST_MILLISECONDS: u64 = UNORDERED_BATCHES_PER_ORIGIN_MAX as u64 * BATCH_INTERVAL_MILLISECONDS;
 
-/// For each author, the time at which it may send a full burst again. Authors are identified by key, so that a new
-/// epoch does not renew the burst.
+/// An origin floods once its dropped batches exceed one per millisecond by this number. Its rate would otherwise admit
+/// different batches at each node, and every view would wait for the leader's. An honest origin's pushes and responses
+/// to hints together stay below half of that rate.
+const EXCESS_MAX: u64 = 256;
+
+/// How long a flood outlasts its last batch at most, in milliseconds.
+const FLOOD_LINGER: u64 = 500;
+
 #[derive(Debug, Default)]
-pub(crate) struct BatchRates(BTreeMap<PublicKey, Millis>);
+struct Usage {
+    /// When the author may send a full burst again.
+    refilled: Millis,
+    /// When its dropped batches no longer count.
+    excess_ends: Millis,
+}
+
+/// Authors are identified by key, so that a new epoch does not renew the burst.
+#[derive(Debug, Default)]
+pub(crate) struct BatchRates(BTreeMap<PublicKey, Usage>);
 
 impl BatchRates {
     pub(crate) fn allows(&self, now: Millis, author: PublicKey) -> bool {
-        self.0.get(&author).is_none_or(|refilled| *refilled < now.plus(BURST_MILLISECONDS))
-            || planted(Bug::BatchesUncapped)
+        let fits =
+            |used: &Usage| used.refilled < now.plus(BURST_MILLISECONDS) && used.excess_ends <= now.plus(EXCESS_MAX);
+        self.0.get(&author).is_none_or(fits) || planted(Bug::BatchesUncapped)
     }
 
     /// Counts a batch, also one that was fetched beyond the limit. An author therefore gains nothing by sending
     /// different batches to each leader.
     pub(crate) fn charge(&mut self, now: Millis, author: PublicKey) {
-        let refilled = self.0.entry(author).or_default();
+        let Usage { refilled, .. } = self.0.entry(author).or_default();
         *refilled = now.max(*refilled).plus(BATCH_INTERVAL_MILLISECONDS);
+    }
+
+    pub(crate) fn note_dropped(&mut self, now: Millis, author: PublicKey) {
+        let Usage { excess_ends, .. } = self.0.entry(author).or_default();
+        *excess_ends = now.max(*excess_ends).plus(1).min(now.plus(EXCESS_MAX + FLOOD_LINGER));
     }
 
     pub(crate) fn retain(&mut self, authors: impl Fn(&PublicKey) -> bool) {

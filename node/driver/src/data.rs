@@ -71,6 +71,13 @@ impl BatchStore {
         !self.knows(digest) && (fits || (self.fetches.contains_key(&digest) && blocks.any(needs)))
     }
 
+    /// Counts an unwanted batch that its author sent itself, unless it is a copy.
+    pub(crate) fn note_dropped(&mut self, now: Millis, digest: Digest, author: PublicKey) {
+        if !self.knows(digest) {
+            self.rates.note_dropped(now, author);
+        }
+    }
+
     /// Returns true if another copy of this batch would be of no use.
     pub(crate) fn knows(&self, digest: Digest) -> bool {
         self.held.contains_key(&digest) || self.checking.contains_key(&digest) || self.invalid.contains(&digest)
@@ -317,6 +324,8 @@ mod tests {
                 data.start_check(Millis(now), digest, &batch, AUTHOR);
                 data.discard(digest);
                 accepted += 1;
+            } else {
+                data.note_dropped(Millis(now), digest, AUTHOR);
             }
         }
         accepted
@@ -331,6 +340,19 @@ mod tests {
         assert_eq!(accepted(&mut data, 2_000, 4, 4_000), 200);
         let (digest, batch) = tiny_batch(4, 0);
         assert!(data.wants(Millis(2_000), digest, &batch, PublicKey([2; 32]), [].iter()), "another author");
+    }
+
+    #[test]
+    fn nothing_is_accepted_during_a_flood_and_an_honest_rate_ends_it() {
+        let mut data = BatchStore::default();
+        let mut second = |second: u64, rate: u64| -> usize {
+            (0..10).map(|tenth| accepted(&mut data, second * 1_000 + tenth * 100, 3, rate / 10)).sum()
+        };
+        second(0, 4_000);
+        assert_eq!((1..60).map(|at| second(at, 4_000)).sum::<usize>(), 0);
+        // The most that an honest origin sends, with its responses to hints.
+        second(60, 430);
+        assert_eq!(second(61, 430), 430);
     }
 
     #[test]

@@ -36,6 +36,10 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let digest = self.digest_of(&batch);
         let waiting = self.undecided.values().map(|awaited| &awaited.block).chain(self.execution.queue());
         if !self.data.wants(self.now, digest, &batch, origin, waiting) {
+            // The signature is unchecked, so only the connection shows who is flooding.
+            if self.is_origin(from, &batch) {
+                self.data.note_dropped(self.now, digest, origin);
+            }
             return Ok(self.note_batch(from, digest, &batch)?);
         }
         if !planted(Bug::BatchSignatureUnchecked) && !self.keys.verify(&[(origin, digest.0.to_vec(), batch.signature)])

@@ -56,10 +56,14 @@ impl Requests {
 }
 
 impl<D: Disk, K: Keys> Driver<D, K> {
+    pub(crate) fn is_origin(&self, peer: NodeIndex, batch: &Batch) -> bool {
+        self.rosters.get(&batch.epoch).and_then(|roster| roster.node(batch.origin)) == Some(peer)
+    }
+
     /// Records the arrival of a batch, which is a response or a push.
     pub(crate) fn note_batch(&mut self, from: NodeIndex, digest: Digest, batch: &Batch) -> Result<(), DiskError> {
         let is_response = self.requests.bodies.delivered(self.now, digest, from, batch.bytes());
-        if is_response || self.rosters.get(&batch.epoch).and_then(|roster| roster.node(batch.origin)) != Some(from) {
+        if is_response || !self.is_origin(from, batch) {
             return Ok(());
         }
         if self.requests.bodies.has_requested(digest) {

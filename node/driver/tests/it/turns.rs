@@ -253,6 +253,19 @@ fn an_origin_cannot_exceed_its_quota() {
     assert!(driver.turn(Millis(3), 0, [last()]).unwrap().verify.is_empty());
 }
 
+#[test]
+fn only_an_origins_own_flood_stops_its_batches() {
+    let tiny = |from, sequence| Input::Message(from, PeerMessage::Batch(batch(sequence, Bytes::from_static(b"x"))));
+    for (flooder, accepted) in [(2, 0), (3, 1)] {
+        let mut driver = validator(Vec::new());
+        let flood = (0..4_000).map(|sequence| tiny(flooder, sequence));
+        let first = driver.turn(Millis(1), 0, flood).unwrap().verify.remove(0);
+        // This frees a place in the quota.
+        driver.turn(Millis(2), 0, [Input::BatchVerified(first.digest, first.batch, false)]).unwrap();
+        assert_eq!(driver.turn(Millis(100), 0, [tiny(2, 4_000)]).unwrap().verify.len(), accepted, "from {flooder}");
+    }
+}
+
 /// Sends batches of validator 2 to the driver, and reports those that it wants verified as valid. Returns their number.
 fn offer(driver: &mut Driver<FixedDisk, IndexKeys>, batches: &[Batch]) -> usize {
     let pushes = batches.iter().map(|batch| Input::Message(2, PeerMessage::Batch(batch.clone())));
