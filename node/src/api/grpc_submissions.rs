@@ -160,7 +160,6 @@ mod tests {
     use bizra_transaction::{TraceId, TransactionId};
 
     use super::*;
-    use crate::shutdown::stopped;
     use crate::state::Failure;
 
     #[test]
