@@ -20,7 +20,6 @@ use crate::mempool::{
     KeyCache, KeyPreloader, Outlets, PackedBatch, Role, TransactionMetrics, TransactionPool, VoteDomains,
 };
 use crate::monitoring::freshness::is_stale;
-use crate::monitoring::status::readiness;
 use crate::p2p::{Network, NetworkEvent};
 use crate::relay::{RelaySetup, relay_endpoint};
 use crate::snapshot::SnapshotSetup;
@@ -67,15 +66,7 @@ impl Startup<'_> {
     ) -> Result<(RelaySetup, mpsc::Receiver<PackedBatch>, KeyPreloader), Termination> {
         let (identity, status) = (&self.identity, &self.telemetry.status);
         let (is_appointed, fence) = (identity.is_appointed(), self.fence());
-        // Batches must be signed by a key in the validator set, and a node can join or leave the set while it runs.
-        let role = follow(status.clone(), move |status| {
-            let is_member = if status.total_power == 0 { is_appointed } else { status.power > 0 };
-            match readiness(status) {
-                _ if is_member && fence == Fence::Open && !is_stale(status.freshness()) => Role::Orders,
-                Ok(()) => Role::Relays,
-                Err(_) => Role::Refuses,
-            }
-        });
+        let role = follow(status.clone(), move |status| role(status, is_appointed, fence));
         let preloader = KeyPreloader::start(Arc::clone(&keys), role.clone(), &metrics).map_err(ConsensusError::from)?;
         let protocol = |status: &NodeStatus| Protocol::known(Version(status.protocol_version)).unwrap_or(Protocol::V1);
         let mode = (role, follow(status.clone(), protocol));
@@ -154,5 +145,38 @@ impl Startup<'_> {
             metrics,
         };
         Ok(Consensus::start(setup).await?)
+    }
+}
+
+/// Batches must be signed by a key in the validator set, and a node can join or leave the set while it runs.
+fn role(status: &NodeStatus, is_appointed: bool, fence: Fence) -> Role {
+    let is_member = if status.total_power == 0 { is_appointed } else { status.power > 0 };
+    // Unlike readiness, freshness tolerates the short lags of a busy node.
+    match status.freshness() {
+        freshness if is_member && fence == Fence::Open && !is_stale(freshness) => Role::Orders,
+        Freshness::Current if !is_member => Role::Relays,
+        _ => Role::Refuses,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bizra_proto::v1::SyncState;
+
+    use super::*;
+
+    #[test]
+    fn a_full_node_relays_during_a_short_lag_but_not_once_it_is_stale() {
+        let mut status = NodeStatus { total_power: 4, ..NodeStatus::default() };
+        status.set_sync_state(SyncState::CatchingUp);
+        for (freshness, expected) in [
+            (Freshness::Unspecified, Role::Refuses),
+            (Freshness::Current, Role::Relays),
+            (Freshness::Behind, Role::Refuses),
+            (Freshness::Unconfirmed, Role::Refuses),
+        ] {
+            status.set_freshness(freshness);
+            assert_eq!(role(&status, false, Fence::Open), expected, "{freshness:?}");
+        }
     }
 }
