@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::Instant;
+use std::time::Duration;
 
 use bizra_test_services::monitoring::{Prometheus, dashboard::save_picture};
 use bizra_test_support::{Process, hundred_ports, named, wait};
@@ -53,7 +53,6 @@ fn one_member_shows_the_whole_chain_and_why_a_node_is_unreachable_or_rejected() 
     let (_others, last) = ([node("a", 0), node("b", 1), node("c", 2)], node("d", 3));
     // Prometheus scrapes only the first member's validator, and the node that the members reject.
     let prometheus = Prometheus::start(&[base_port + 2, base_port + 42]);
-    let started = Instant::now();
     let expect = |query: &str, series| wait(query, || (prometheus.ask(query).len() == series).then_some(()));
     let alert = r#"ALERTS{alertname="BizraMemberUnavailable"}"#;
     expect(r#"bizra_peering_validator_power{state="Available",cause=""} == 1"#, 3);
@@ -75,5 +74,9 @@ fn one_member_shows_the_whole_chain_and_why_a_node_is_unreachable_or_rejected() 
     for expression in expressions("members") {
         wait(&expression, || (!prometheus.ask(&expression).is_empty()).then_some(()));
     }
-    save_picture("members", "default", &prometheus, started.elapsed().as_secs());
+    if std::env::var_os("PICTURES").is_some() {
+        // A graph needs more samples than the checks do.
+        std::thread::sleep(Duration::from_secs(55));
+        save_picture("members", "default", &prometheus, 60);
+    }
 }
