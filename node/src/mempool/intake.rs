@@ -168,7 +168,7 @@ impl<F: Fn(&Address) -> usize> Gate<F> {
                     let waits = match origin {
                         Origin::Request(_) => self.now < source.arrived + REQUEST_WAIT_MAX,
                         Origin::Stream(_) if item.answer.sink().is_some_and(|sink| !sink.is_closed()) => true,
-                        // The client has disconnected, so nobody would receive a rejection.
+                        // The client has disconnected, so it would not receive a rejection.
                         Origin::Stream(_) => return source.items.clear(),
                         Origin::Relay(_) => false,
                     };
