@@ -1,7 +1,6 @@
 //! Streams events through a gateway over connections that are closed repeatedly.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -9,6 +8,7 @@ use std::time::Duration;
 use bizra_proto::v1;
 use bizra_proto::v1::events_client::EventsClient;
 use bizra_test_gateway::{Settings, Stack};
+use bizra_test_support::http::Client;
 use bizra_test_support::{HANG_TIMEOUT, Process, Progress, named};
 use serde_json::json;
 
@@ -18,7 +18,7 @@ const DISCONNECTS: usize = 1_000;
 type Position = (u64, u32);
 
 fn position(text: &str) -> Position {
-    let (height, index) = text.trim().split_once(':').unwrap();
+    let (height, index) = text.split_once(':').unwrap();
     (height.parse().unwrap(), index.parse().unwrap())
 }
 
@@ -27,39 +27,19 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// Reads `count` events after `last` as a browser does, then disconnects. Returns no events if the node cannot serve
 /// them now.
-fn over_rest(gateway: SocketAddr, last: Position, count: usize) -> Vec<Position> {
-    let mut stream = TcpStream::connect(gateway).unwrap();
-    stream.set_read_timeout(Some(HANG_TIMEOUT)).unwrap();
-    let (height, index) = last;
-    write!(stream, "GET /v1/events HTTP/1.1\r\nHost: x\r\nLast-Event-ID: {height}:{index}\r\n\r\n").unwrap();
-    let mut reader = BufReader::new(stream);
-    let mut line = String::new();
-    reader.read_line(&mut line).unwrap();
-    // There are too many subscribers, or the next block does not exist yet.
-    if [" 429 ", " 404 "].iter().any(|status| line.contains(status)) {
-        std::thread::sleep(PAUSE);
-        return Vec::new();
-    }
-    assert!(line.contains(" 200 "), "{line}");
-    while line != "\r\n" {
-        line.clear();
-        reader.read_line(&mut line).unwrap();
-    }
-    let (mut text, mut found) = (String::new(), Vec::new());
-    while found.len() < count {
-        // A chunk consists of its length, its data and a line ending.
-        line.clear();
-        reader.read_line(&mut line).unwrap();
-        let mut chunk = vec![0; usize::from_str_radix(line.trim(), 16).unwrap() + 2];
-        reader.read_exact(&mut chunk).unwrap();
-        text.push_str(std::str::from_utf8(&chunk[..chunk.len() - 2]).unwrap());
-        while let Some((event, rest)) = text.split_once("\n\n") {
-            found.extend(event.lines().find_map(|line| line.strip_prefix("id:")).map(position));
-            text = rest.to_owned();
+async fn over_rest(gateway: SocketAddr, (height, index): Position, count: usize) -> Vec<Position> {
+    let last = format!("{height}:{index}");
+    let headers = [("last-event-id", last.as_str())];
+    let ids = Client::new(gateway, None).event_ids("/v1/events", &headers, count);
+    match tokio::time::timeout(HANG_TIMEOUT, ids).await.unwrap() {
+        Ok(ids) => ids.iter().map(|id| position(id)).collect(),
+        // There are too many subscribers, or the next block does not exist yet.
+        Err(429 | 404) => {
+            tokio::time::sleep(PAUSE).await;
+            Vec::new()
         }
+        Err(status) => panic!("the gateway answered {status}"),
     }
-    found.truncate(count);
-    found
 }
 
 /// Like `over_rest`, with gRPC.
@@ -113,11 +93,8 @@ async fn a_thousand_disconnects_neither_lose_nor_duplicate_events() {
     while cut < DISCONNECTS {
         progress.observe(cut);
         let (last, count) = (read[read.len() - 1], 1 + cut * 7 % 12);
-        let events = if cut % 2 == 0 {
-            tokio::task::block_in_place(|| over_rest(gateway, last, count))
-        } else {
-            over_grpc(gateway, last, count).await
-        };
+        let events =
+            if cut % 2 == 0 { over_rest(gateway, last, count).await } else { over_grpc(gateway, last, count).await };
         // A refused connection does not count as a cut.
         cut += usize::from(!events.is_empty());
         read.extend(events);

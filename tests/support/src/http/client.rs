@@ -81,6 +81,28 @@ impl Client {
         Ok(Answer { status: head.status.as_u16(), headers: head.headers, body, took: begun.elapsed() })
     }
 
+    /// Reads the first `count` server-sent events that have an ID, and disconnects. Returns their IDs, or the status
+    /// code of a refusal.
+    pub async fn event_ids(mut self, path: &str, headers: &[(&str, &str)], count: usize) -> Result<Vec<String>, u16> {
+        let request = self.request(Method::GET, path, headers, Bytes::new());
+        let (_connection, mut response) = self.send(request).await.unwrap();
+        if response.status() != 200 {
+            return Err(response.status().as_u16());
+        }
+        let mut received = Vec::new();
+        loop {
+            let frame = response.body_mut().frame().await.expect("the stream ended early").unwrap();
+            received.extend_from_slice(&frame.into_data().unwrap_or_default());
+            let text = String::from_utf8_lossy(&received);
+            let (complete, _) = text.rsplit_once("\n\n").unwrap_or_default();
+            let ids = complete.lines().filter_map(|line| Some(line.strip_prefix("id:")?.trim().to_owned()));
+            let ids: Vec<String> = ids.take(count).collect();
+            if ids.len() == count {
+                return Ok(ids);
+            }
+        }
+    }
+
     pub(super) fn request(
         &self,
         method: Method,
