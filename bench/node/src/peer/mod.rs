@@ -5,6 +5,7 @@
 
 pub(crate) mod comet;
 mod ladder;
+mod peak;
 mod verdict;
 
 use std::time::{Duration, Instant};
@@ -31,9 +32,6 @@ const SECONDS_QUICK: u32 = 4;
 /// Duration of a measurement of the peak, in seconds. CometBFT's blocks take seconds there, so a short one has too few.
 const PEAK_SECONDS: u32 = 40;
 const PEAK_RUNS: usize = 3;
-
-/// The load that measures a peak, relative to the highest throughput so far.
-const PEAK_LOAD: f64 = 1.15;
 
 /// Transactions per second and seconds of the warm-up that establishes connections before each measurement.
 pub(crate) const WARM_UP: (u32, u32) = (1_000, 2);
@@ -85,7 +83,7 @@ struct Side {
     seconds: u32,
     ladder: Ladder,
     runs: Vec<Run>,
-    /// The long runs above the subject's capacity.
+    /// The best long run of each round.
     peaks: Vec<Run>,
     failures: Vec<String>,
 }
@@ -161,23 +159,22 @@ impl Side {
     }
 
     fn highest(&self) -> f64 {
-        self.runs.iter().map(|run| self.carried(run)).chain(self.peak_rates()).fold(0.0, f64::max)
+        self.runs.iter().map(|run| self.carried(run)).fold(0.0, f64::max)
     }
 
-    /// Adds a long run. One that keeps up only shows a lower bound, so it is repeated with more load.
+    /// Adds the best of a round of long runs. A round starts at the load of the previous peak.
     fn measure_peak(&mut self, bench: &Arguments, programs: &Programs) -> Result<(), BenchError> {
-        let mut rate = self.highest();
-        loop {
-            rate *= PEAK_LOAD;
-            let offered = Duration::from_secs_f64(rate).as_secs().max(1) as u32;
+        let first = peak::raise(Duration::from_secs_f64(self.highest()).as_secs() as u32);
+        let rate = self.peaks.last().map_or(first, |run| run.rate);
+        let throughput = |run: &Run| run.number("/finalisedPerSecond");
+        let best = peak::climb(rate, throughput, |offered| -> Result<_, BenchError> {
             let run = measure(bench, programs, self.subject, offered, PEAK_SECONDS)?;
             let outcome = outcome(&run, PEAK_SECONDS);
             verdict::print_run(self.subject, &run, outcome);
-            if outcome == Outcome::Overloaded {
-                self.peaks.push(run);
-                return Ok(());
-            }
-        }
+            Ok((run, outcome))
+        })?;
+        self.peaks.push(best);
+        Ok(())
     }
 
     /// Highest throughput among the runs within the latency limit.
