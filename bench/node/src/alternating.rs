@@ -60,7 +60,7 @@ const CPU: Figure = ("CPU time per transfer", Run::cpu_per_transaction);
 const CONSENSUS: Figure = ("CPU time of the consensus thread", |run| run.thread_per_transaction("consensus"));
 const BYTES: Figure = ("bytes written", Run::bytes_per_transaction);
 const P95: Figure = ("P95", |run| run.number("/latencyMilliseconds/p95"));
-const THROUGHPUT: Figure = ("finalized per second", |run| run.number("/finalisedPerSecond"));
+const THROUGHPUT: Figure = ("finalized per second", Run::throughput);
 const ADMITTED_P99: Figure = ("P99 from admission", |run| run.number("/admittedLatencyMilliseconds/p99"));
 
 impl AlternatingArguments {

@@ -21,7 +21,7 @@ struct Load<'a> {
 
 impl Load<'_> {
     fn payments_per_second(&self, run: &Run) -> f64 {
-        run.number("/finalisedPerSecond") * f64::from(self.payments.unwrap_or(1))
+        run.throughput() * f64::from(self.payments.unwrap_or(1))
     }
 
     fn measure(&mut self, arguments: &Arguments) -> Result<(), BenchError> {

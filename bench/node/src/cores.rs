@@ -36,7 +36,7 @@ fn measure(arguments: &Arguments, cores: usize) -> Result<(f64, Value), BenchErr
         return Err(BenchError::Load(format!("{cores} cores are not saturated; raise --rate")));
     }
 
-    let (finalized, measured) = (run.number("/finalised"), run.number("/finalisedPerSecond"));
+    let (finalized, measured) = (run.number("/finalised"), run.throughput());
     let cores_used = |cpu_seconds: f64| cpu_seconds * measured / finalized;
     let left = crate::cores() as f64 - cores_used(run.load_cpu_seconds.unwrap_or_default());
     let (throughput, used) = (measured * (cores as f64 / left).max(1.0), cores_used(run.usage.cpu_seconds));

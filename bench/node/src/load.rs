@@ -106,6 +106,11 @@ impl Run {
         self.results.pointer(pointer).and_then(Value::as_f64).unwrap_or_default()
     }
 
+    /// Transactions finalized per second.
+    pub(crate) fn throughput(&self) -> f64 {
+        self.number("/finalisedPerSecond")
+    }
+
     /// Share of the offered transactions that changed the ledger.
     pub(crate) fn applied_share(&self) -> f64 {
         let offered = self.number("/offered");
@@ -119,7 +124,7 @@ impl Run {
 
     /// Whether the network finalized nearly all transactions, at the offered rate.
     pub(crate) fn kept_up(&self) -> bool {
-        self.all_applied() && self.number("/finalisedPerSecond") >= 0.95 * f64::from(self.rate)
+        self.all_applied() && self.throughput() >= 0.95 * f64::from(self.rate)
     }
 
     /// Converts a total into the cost per validator and finalized transaction.

@@ -186,7 +186,7 @@ fn bench(arguments: &Arguments, mode: Mode) -> Result<(), BenchError> {
     }
     print_verdicts(&runs, check);
     let all = || steps.iter().chain(&runs);
-    let most = all().map(|run| run.number("/finalisedPerSecond")).fold(0.0, f64::max);
+    let most = all().map(Run::throughput).fold(0.0, f64::max);
     let fullest = all().filter(|run| run.kept_up()).max_by_key(|run| run.rate);
     if let Some((run, check)) = fullest.zip(check) {
         print_cost_near_saturation(run, check);
@@ -242,7 +242,7 @@ fn spreads(runs: &[Run]) -> Value {
         "p50": range(&|run| run.number("/latencyMilliseconds/p50")),
         "p95": range(&|run| run.number("/latencyMilliseconds/p95")),
         "p99": range(&|run| run.number("/latencyMilliseconds/p99")),
-        "finalisedPerSecond": range(&|run| run.number("/finalisedPerSecond")),
+        "finalisedPerSecond": range(&Run::throughput),
         "cpuMicrosecondsPerTransactionPerValidator": range(&Run::cpu_per_transaction),
         "syncsPerTransactionPerValidator": range(&|run| run.syncs_per_transaction().unwrap_or_default()),
         "bytesWrittenPerTransactionPerValidator": range(&Run::bytes_per_transaction),

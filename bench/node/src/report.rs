@@ -31,7 +31,7 @@ pub(crate) fn print_run(name: &str, run: &Run) {
     println!(
         "{name:>12} {:>9} {:>11.0} {:>8.1} {:>8.1} {:>8.1} {:>12.1} {:>9.4} {:>8.0} {:>8.0}",
         run.rate,
-        run.number("/finalisedPerSecond"),
+        run.throughput(),
         run.number("/latencyMilliseconds/p50"),
         run.number("/latencyMilliseconds/p95"),
         run.number("/latencyMilliseconds/p99"),
@@ -66,7 +66,7 @@ pub(crate) fn print_verdicts(runs: &[Run], check: Option<CheckCost>) {
     line(p95.1 < P95_MAX, "P95", p95, " ms", "below 200 ms");
     let p99 = spread(runs, |run| run.number("/latencyMilliseconds/p99"));
     line(p99.1 < P99_MAX, "P99", p99, " ms", "below 500 ms");
-    let (least, most) = spread(runs, |run| run.number("/finalisedPerSecond"));
+    let (least, most) = spread(runs, Run::throughput);
     println!("         finalized per second: {least:.0} to {most:.0}");
     let (least, most) = spread(runs, |run| run.syncs_per_transaction().unwrap_or_default());
     println!("         syncs per transaction: {least:.4} to {most:.4}");

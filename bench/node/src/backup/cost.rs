@@ -25,7 +25,7 @@ pub(crate) fn compare(arguments: &Arguments) -> Result<(), BenchError> {
         let [(without, _), (with, share)] = pair;
         let pair = [without, with];
         shares.push(share);
-        let [without, with] = pair.each_ref().map(|run| run.number("/finalisedPerSecond"));
+        let [without, with] = pair.each_ref().map(Run::throughput);
         println!("  finalized per second: {without:.0} without the backup, {with:.0} with it");
         pairs.push(pair);
     }
@@ -40,7 +40,7 @@ pub(crate) fn compare(arguments: &Arguments) -> Result<(), BenchError> {
     }
     let document = json!({
         "cpuShares": shares,
-        "throughput": compared("throughput", |run| run.number("/finalisedPerSecond")),
+        "throughput": compared("throughput", Run::throughput),
         "cpu": compared("CPU time of all nodes per transaction", Run::cpu_per_transaction),
         "pairs": pairs.iter().map(|pair| json!({"without": pair[0].results, "with": pair[1].results})).collect::<Vec<_>>(),
     });

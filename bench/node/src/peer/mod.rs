@@ -31,7 +31,7 @@ const SECONDS_QUICK: u32 = 4;
 
 /// Duration of a measurement of the peak, in seconds. CometBFT's blocks take seconds there, so a short one has too few.
 const PEAK_SECONDS: u32 = 40;
-const PEAK_RUNS: usize = 3;
+const PEAK_ROUNDS: usize = 3;
 
 /// Transactions per second and seconds of the warm-up that establishes connections before each measurement.
 pub(crate) const WARM_UP: (u32, u32) = (1_000, 2);
@@ -143,7 +143,7 @@ impl Side {
     fn carried(&self, run: &Run) -> f64 {
         match self.outcome(run) {
             Outcome::InTime => f64::from(run.rate) * run.applied_share(),
-            Outcome::Late | Outcome::Overloaded => run.number("/finalisedPerSecond"),
+            Outcome::Late | Outcome::Overloaded => run.throughput(),
         }
     }
 
@@ -155,7 +155,7 @@ impl Side {
     }
 
     fn peak_rates(&self) -> impl Iterator<Item = f64> {
-        self.peaks.iter().map(|run| run.number("/finalisedPerSecond"))
+        self.peaks.iter().map(Run::throughput)
     }
 
     fn highest(&self) -> f64 {
@@ -166,8 +166,7 @@ impl Side {
     fn measure_peak(&mut self, bench: &Arguments, programs: &Programs) -> Result<(), BenchError> {
         let first = peak::raise(Duration::from_secs_f64(self.highest()).as_secs() as u32);
         let rate = self.peaks.last().map_or(first, |run| run.rate);
-        let throughput = |run: &Run| run.number("/finalisedPerSecond");
-        let best = peak::climb(rate, throughput, |offered| -> Result<_, BenchError> {
+        let best = peak::find(rate, Run::throughput, |offered| -> Result<_, BenchError> {
             let run = measure(bench, programs, self.subject, offered, PEAK_SECONDS)?;
             let outcome = outcome(&run, PEAK_SECONDS);
             verdict::print_run(self.subject, &run, outcome);
@@ -238,7 +237,7 @@ pub(crate) fn compare(bench: &Arguments, arguments: &PeerArguments) -> Result<bo
             }
         }
     }
-    for _ in 0..if arguments.quick { 0 } else { PEAK_RUNS } {
+    for _ in 0..if arguments.quick { 0 } else { PEAK_ROUNDS } {
         for side in sides.iter_mut().filter(|side| side.subject.refinements() > 0 && !side.runs.is_empty()) {
             side.measure_peak(bench, &arguments.programs)?;
         }

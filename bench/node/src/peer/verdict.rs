@@ -52,7 +52,7 @@ pub(super) fn print_run(subject: Subject, run: &Run, outcome: Outcome) {
         "{:>32} {:>9} {:>11.0} {:>7.2} {:>8.1} {:>8.1} {:>8.1} {:>9.1} {:>8.0} {:>6.0}{remark}",
         subject.name(),
         run.rate,
-        run.number("/finalisedPerSecond"),
+        run.throughput(),
         run.applied_share() * 100.0,
         run.number("/latencyMilliseconds/p50"),
         run.number("/latencyMilliseconds/p95"),
@@ -100,7 +100,7 @@ pub(super) fn evaluate(sides: &[Side], check: CheckCost) -> Verdicts {
 }
 
 fn agreement(side: &Side) -> Option<Verdict> {
-    let (least, most) = spread(&side.peaks, |run| run.number("/finalisedPerSecond"));
+    let (least, most) = spread(&side.peaks, Run::throughput);
     (!side.peaks.is_empty()).then(|| Verdict {
         what: format!("{}, lowest peak relative to the highest ({least:.0} / {most:.0})", side.subject.name()),
         value: Some(least / most),
