@@ -94,15 +94,19 @@ impl SoakArgs {
         if self.validators > 1 {
             verdicts.push(verdicts::of_join(self.join()?));
         }
-        // The size has been measured, and the results are stored elsewhere.
-        let _ = std::fs::remove_dir_all(&self.work);
 
         println!("\n       {}", verdicts::conditions(&measured.samples));
         for verdict in &verdicts {
             println!("{verdict}");
         }
         write_json(&self.out, &self.json(rate, &measured, &verdicts))?;
-        Ok(verdicts.iter().all(|verdict| verdict.good != Some(false)))
+        let passed = verdicts.iter().all(|verdict| verdict.good != Some(false));
+        if passed {
+            let _ = std::fs::remove_dir_all(&self.work);
+        } else {
+            println!("the logs and databases stay in {} until the next run", self.work.display());
+        }
+        Ok(passed)
     }
 
     fn start(&self) -> Devnet {
