@@ -10,5 +10,6 @@ pub mod key_report;
 pub mod ownership;
 pub mod quorum;
 pub mod remote;
+pub mod role;
 pub mod rollout;
 pub mod tracked;

@@ -12,7 +12,7 @@ use std::{
 };
 
 use bizra_simplex::Thresholds;
-use futures::future::{join_all, try_join_all};
+use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, Client, ResourceExt as _};
 use serde::Deserialize;
@@ -149,9 +149,8 @@ pub async fn survey(
             "--from and --until need a backup; set spec.backup, or omit them".to_owned(),
         ));
     }
-    // Start all pods at once, so that volumes that are provisioned now land on different hosts.
-    let outputs = join_all(nodes.iter().map(|node| Reader { client, network, node, image, options }.read())).await;
-    let outputs = outputs.into_iter().collect::<Result<Vec<_>, _>>()?;
+    let readers: Vec<_> = nodes.iter().map(|node| Reader { client, network, node, image, options }).collect();
+    let outputs = reader::read_all(&readers).await?;
     let surveyed = summarize(&nodes, &outputs);
     let has_failed_restore = surveyed.iter().any(|node| node.has_failed_restore);
     if has_failed_restore && network.spec.peering.is_none() && surveyed.iter().all(|node| node.height.is_err()) {

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use bizra_operator::{
-    api::{BizraNode, condition},
+    api::{BizraNode, NodePool, condition},
     plugin::recover::{SurveyOptions, survey},
-    resources::backup::Recovery,
+    resources::{backup::Recovery, labels},
 };
 use bizra_test_kubernetes::{
     kubelet::Kubelet,
@@ -14,6 +14,7 @@ use bizra_test_kubernetes::{
 };
 use k8s_openapi::api::{
     core::v1::{ConfigMap, PersistentVolumeClaim, Pod},
+    scheduling::v1::PriorityClass,
     storage::v1::StorageClass,
 };
 use kube::{
@@ -129,4 +130,47 @@ async fn a_recovery_uses_nothing_from_a_drill_and_survives_interruptions_and_a_f
         scenario.api::<Pod>().get_opt(&left.name_any()).await.unwrap().map_or(Ok(()), |_| Err("it exists"))
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn survey_pods_start_together_and_avoid_the_same_pods_as_their_nodes() {
+    let scenario = Scenario::new("survey").await;
+    let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
+    let _operator = scenario.operator();
+    scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
+    scenario.wait_for_condition("demo", condition::READY, "True", None).await;
+    change(&scenario, json!({"activity": "Hibernated"})).await;
+    scenario.wait_for_node("demo-v0", condition::READY, "False", "Hibernated").await;
+    // As in a new cluster, the archive has never reported its power, and its PriorityClass is missing.
+    let spec = json!({"networkRef": {"name": "demo"}, "archive": true, "priorityClassName": "survey"});
+    let pool = NodePool::new("archive", serde_json::from_value(spec).unwrap());
+    scenario.api().create(&PostParams::default(), &pool).await.unwrap();
+    scenario.wait_for_node("archive-0", condition::READY, "False", "Hibernated").await;
+
+    let directory = tempfile::tempdir().unwrap();
+    let out = directory.path().join("out");
+    let options = SurveyOptions { timeout: Duration::from_mins(2), recovery: Recovery::default(), progress: |_| {} };
+    let run = || Box::pin(survey(&scenario.admin, (&scenario.namespace, "demo"), &out, options));
+    let error = tokio::select! {
+        result = run() => result.err().unwrap().to_string(),
+        _ = next_pod(&scenario, "demo-v0", None) => "a validator's pod has started".to_owned(),
+    };
+    assert!(error.contains("no PriorityClass"), "{error}");
+
+    let class = serde_json::from_value(json!({"metadata": {"name": "survey"}, "value": 1})).unwrap();
+    Api::<PriorityClass>::all(scenario.admin.clone()).create(&PostParams::default(), &class).await.unwrap();
+    let check = async {
+        let validators = ["demo-v0", "demo-v1", "demo-v2", "demo-v3"].map(|node| (node, "validator"));
+        for (node, component) in validators.into_iter().chain([("archive-0", "full-node")]) {
+            let pod = next_pod(&scenario, node, None).await;
+            let avoided = &json!(pod.spec)["affinity"]["podAntiAffinity"];
+            let avoided = &avoided["requiredDuringSchedulingIgnoredDuringExecution"][0]["labelSelector"];
+            assert_eq!(avoided["matchLabels"][labels::COMPONENT], component, "{node}");
+            assert_eq!(pod.labels()[labels::COMPONENT], component, "{node}");
+            fail(&scenario, &pod, 1).await;
+        }
+    };
+    // The API server learns of the class through a cache.
+    let admitted = eventually("the survey ends", || async { run().await.map_err(|error| error.to_string()) });
+    assert_eq!(tokio::join!(Box::pin(admitted), Box::pin(check)).0.nodes.len(), 5);
 }

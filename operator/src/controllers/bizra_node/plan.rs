@@ -26,8 +26,9 @@ use crate::{
     domain::{
         conditions::Reason,
         key_report::{self, KeyReading},
-        ownership::{Ownership, adopting, adoption, is_orphan, ownership},
+        ownership::{Ownership, adopting, adoption, ownership},
         quorum::{self, VotingState},
+        role,
     },
     planted::{self, Bug},
     resources::{
@@ -344,20 +345,12 @@ impl Planner<'_> {
         self.observed.network.as_ref().is_some_and(|network| network.metadata.deletion_timestamp.is_some())
     }
 
-    /// True if the node is one of the Network's own validators, or is about to be adopted as one.
     fn is_of_network(&self) -> bool {
-        let metadata = &self.node.metadata;
-        let is_labeled = pod::label(metadata, labels::COMPONENT) == Some(Component::Validator.label());
-        self.observed.network.as_ref().map_or(is_labeled, |network| {
-            ownership(metadata, network) == Ownership::Ours
-                || (is_labeled && is_orphan(metadata, &labels::of_node(&network.name_any(), &self.name)))
-        })
+        role::is_of_network(self.node, self.observed.network.as_ref())
     }
 
-    /// The component that the pod is built as. A replacement validator also avoids the other validators' hosts.
     fn component(&self) -> Component {
-        let replaces = pod::annotation(&self.node.metadata, labels::REPLACES).is_some();
-        if self.is_of_network() || replaces { Component::Validator } else { Component::FullNode }
+        role::component(self.node, self.observed.network.as_ref())
     }
 
     /// The address at which the node queries account history. Validators do not serve history.

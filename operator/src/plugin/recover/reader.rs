@@ -1,4 +1,4 @@
-//! Runs the survey pod of one node. A restore keeps its progress on the volume, so a pod that was interrupted or ran
+//! Runs the survey pod of each node. A restore keeps its progress on the volume, so a pod that was interrupted or ran
 //! out of space is replaced by one that continues.
 
 use std::time::{Duration, Instant};
@@ -7,6 +7,7 @@ use bizra_proto::{
     ceremony::KeyReport,
     exit::{ExitReason, Termination},
 };
+use futures::future::join_all;
 use k8s_openapi::{
     NamespaceResourceScope,
     api::core::v1::{ConfigMap, ContainerStateTerminated, PersistentVolumeClaim, Pod},
@@ -21,14 +22,12 @@ use crate::{
     api::{BizraNode, ImageSpec, Network, RestoreSpec},
     domain::{
         key_report::{self, KeyReading},
-        quorum,
+        role,
     },
     plugin::{order::CommandError, wait::until},
     resources::{
         backup::Buckets,
-        growth,
-        labels::{self, Component},
-        names, node as node_builder,
+        growth, labels, names, node as node_builder,
         platform::Platform,
         pod::{self, DatabaseAction, Inputs, NODE_CONTAINER, PodRepair, RESTORE_CONTAINER},
         pull_secrets, survey,
@@ -64,21 +63,37 @@ pub(super) struct Reader<'a> {
     pub options: SurveyOptions,
 }
 
+/// Reads all volumes. A new volume can be bound to the host of its first pod, and pods avoid each other only while they
+/// run. They therefore start together, and none starts if the API server rejects one.
+pub(super) async fn read_all(readers: &[Reader<'_>]) -> Result<Vec<SurveyOutput>, CommandError> {
+    let pods = join_all(readers.iter().map(|reader| reader.prepare_pod(RefusedKeys::Keep))).await;
+    let pods = pods.into_iter().map(separate_refusal).collect::<Result<Vec<_>, _>>()?;
+    join_all(readers.iter().zip(pods).map(|(reader, pod)| reader.read(pod))).await.into_iter().collect()
+}
+
+/// A refusal concerns only one node, whereas any other error ends the survey.
+fn separate_refusal<T>(result: Result<T, CommandError>) -> Result<Result<T, String>, CommandError> {
+    match result {
+        Err(CommandError::Refused(why)) => Ok(Err(why)),
+        result => result.map(Ok),
+    }
+}
+
 impl Reader<'_> {
     /// Reads the volume, and deletes the pod.
-    pub(super) async fn read(self) -> Result<SurveyOutput, CommandError> {
-        let output = Box::pin(self.run_pods()).await;
+    async fn read(&self, first: Result<Pod, String>) -> Result<SurveyOutput, CommandError> {
+        let output = match first {
+            Ok(pod) => Box::pin(self.run_pods(pod)).await,
+            Err(why) => Err(CommandError::Refused(why)),
+        };
         self.delete_pod().await?;
-        match output {
-            Err(CommandError::Refused(why)) => Ok(SurveyOutput { key: None, report: Err(why) }),
-            output => output,
-        }
+        Ok(separate_refusal(output)?.unwrap_or_else(|why| SurveyOutput { key: None, report: Err(why) }))
     }
 
-    async fn run_pods(&self) -> Result<SurveyOutput, CommandError> {
+    async fn run_pods(&self, mut next: Pod) -> Result<SurveyOutput, CommandError> {
         let (mut refused_keys, mut interruptions) = (RefusedKeys::Keep, 0);
         loop {
-            self.create_pod(refused_keys).await?;
+            self.api().create(&PostParams::default(), &next).await?;
             let ended = self.wait_for_end().await?.ok_or_else(|| "deleted".to_owned());
             match ended.and_then(|pod| interruption(&pod).map_or(Ok(pod), Err)) {
                 Err(why) if interruptions == INTERRUPTIONS_MAX => {
@@ -96,6 +111,7 @@ impl Reader<'_> {
                     _ => return self.output(&pod).await,
                 },
             }
+            next = self.prepare_pod(refused_keys).await?;
         }
     }
 
@@ -143,10 +159,10 @@ impl Reader<'_> {
         Ok(found)
     }
 
-    async fn create_pod(&self, refused_keys: RefusedKeys) -> Result<(), CommandError> {
+    /// Waits for the volume, and returns a pod that the API server admits.
+    async fn prepare_pod(&self, refused_keys: RefusedKeys) -> Result<Pod, CommandError> {
         let Self { network, node, .. } = self;
         let restore = node.spec.template.backup.as_ref().map(RestoreSpec::from);
-        let is_full_node = restore.is_some() || quorum::is_full_node(node);
         let (claim, config) = self.wait_for_volume().await?;
         let (namespace, volume_id) = (node.namespace().unwrap_or_default(), claim.uid().unwrap_or_default());
         let image = node_builder::complete_image(&node.spec.template.image, self.image);
@@ -158,7 +174,7 @@ impl Reader<'_> {
                 volume_id: &volume_id,
                 config: "",
                 image: &image,
-                component: if is_full_node { Component::FullNode } else { Component::Validator },
+                component: role::component(node, Some(network)),
                 history: None,
                 traces: None,
                 traces_ca: None,
@@ -178,14 +194,16 @@ impl Reader<'_> {
             pull_secrets::inherit(pod.spec.as_mut(), &pull_secrets::recorded(&config));
             Ok::<_, CommandError>(pod)
         };
-        match self.api().create(&PostParams::default(), &build(false)?).await {
+        let (mut pod, dry_run) = (build(false)?, PostParams { dry_run: true, ..PostParams::default() });
+        match self.api().create(&dry_run, &pod).await {
             // A cluster that assigns user and group IDs rejects pods that set their own.
             Err(kube::Error::Api(status)) if status.code == 403 => {
-                self.api().create(&PostParams::default(), &build(true)?).await?
+                pod = build(true)?;
+                self.api().create(&dry_run, &pod).await?
             }
-            created => created?,
+            admitted => admitted?,
         };
-        Ok(())
+        Ok(pod)
     }
 
     /// Waits until the pod has ended, or returns `None` if it was deleted. It passes on the log of a restore, which may
