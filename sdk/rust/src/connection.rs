@@ -13,14 +13,12 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, ClientTlsConfig, Endpoint, Uri};
 use tonic::{Request, Status};
 
-use crate::error::{ClientError, root_cause};
+use crate::error::{ADDRESS_HINT, ClientError, root_cause};
 
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 /// While a call is open, a silent connection gets a ping after this time, and is closed unless it responds in time.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The remedy appended to address errors.
-const EXAMPLE: &str = "use the address of a node's gRPC port, as in http://127.0.0.1:7200";
 /// Environment variable with the bearer token for a gateway.
 const TOKEN: &str = "BIZRA_TOKEN";
 /// Environment variable with further CA certificates to trust: the path of a PEM file, or its contents.
@@ -87,7 +85,7 @@ pub(crate) fn tls_hint(cause: &str) -> &'static str {
 /// Normalizes a user-entered address to a gRPC URL. The address may lack the scheme or port, or include a path.
 pub fn node_url(address: &str) -> Result<String, ClientError> {
     let address = address.trim();
-    let refuse = |what: &str| ClientError::Settings(format!("the node's address {address:?} {what}; {EXAMPLE}"));
+    let refuse = |what: &str| ClientError::Settings(format!("the node's address {address:?} {what}; {ADDRESS_HINT}"));
     if address.is_empty() {
         return Err(refuse("is empty (--node, or BIZRA_NODE)"));
     }

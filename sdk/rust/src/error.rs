@@ -2,8 +2,11 @@
 
 use std::error::Error;
 
-use bizra_proto::port;
 use tonic::{Code, Status};
+
+/// The remedy appended to address errors.
+pub(crate) const ADDRESS_HINT: &str =
+    "use the address of a node's gRPC port, as in http://127.0.0.1:7200, with https:// if the server uses TLS";
 
 /// Why a call to a node failed.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -15,7 +18,7 @@ pub enum ClientError {
     #[error("{0}")]
     Unreachable(String),
     /// The node or its gateway responded with an error.
-    #[error("the node answered {code:?}: {message}")]
+    #[error("the node answered {code:?}: {message}{}", access_hint(*.code))]
     Status {
         /// The gRPC status code.
         code: Code,
@@ -51,6 +54,15 @@ impl From<Status> for ClientError {
     }
 }
 
+/// The remedy if a gateway denies access, or nothing.
+fn access_hint(code: Code) -> &'static str {
+    match code {
+        Code::Unauthenticated => "; provide a valid token, for example in BIZRA_TOKEN",
+        Code::PermissionDenied => "; check the token's audience and scopes",
+        _ => "",
+    }
+}
+
 /// Prefix of the message with which `tonic` reports a non-gRPC response. The REST port also speaks HTTP/2.
 const NO_GRPC: &str = "protocol error";
 
@@ -61,7 +73,7 @@ fn no_answer(status: &Status) -> Option<String> {
         None if status.message().starts_with(NO_GRPC) => "the server at this address does not speak gRPC".to_owned(),
         None => return None,
     };
-    Some(format!("{cause}; use the address of a node's gRPC port, as in http://127.0.0.1:{}", port::GRPC))
+    Some(format!("{cause}; {ADDRESS_HINT}"))
 }
 
 /// Returns the innermost error, which has the cause. The outer errors only report a transport failure.
@@ -71,4 +83,22 @@ pub fn root_cause(error: &dyn Error) -> String {
         cause = inner;
     }
     cause.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_of_a_gateway_name_their_remedy() {
+        for (status, end) in [
+            (Status::unauthenticated("Jwt is missing"), "in BIZRA_TOKEN"),
+            (Status::permission_denied("RBAC: access denied"), "audience and scopes"),
+            (Status::from_error("frame with invalid size".into()), "https:// if the server uses TLS"),
+            (Status::not_found("no such block"), "no such block"),
+        ] {
+            let message = ClientError::from(status).to_string();
+            assert!(message.ends_with(end), "{message}");
+        }
+    }
 }
