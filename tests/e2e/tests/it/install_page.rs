@@ -38,6 +38,7 @@ fn every_command_of_the_installation_page_works_as_written() {
     for command in install.iter().chain(network) {
         shell.run(command);
     }
+    crate::upgrade_page::follow();
     shell.run("kubectl create namespace elsewhere");
     for command in moving {
         shell.run(command);

@@ -30,4 +30,5 @@ mod rollback;
 mod security;
 mod startup;
 mod status;
+mod upgrade_page;
 mod validators;
