@@ -329,11 +329,22 @@ async fn restore_from_snapshots(load_seconds: u64) -> Result<(), ScenarioError> 
 /// No default epoch runs to its end here, so a writer that waits for a snapshot misses its deadline.
 async fn restore_with_defaults() -> Result<(), ScenarioError> {
     let mut chain = Chain::start("defaults", |_| {}).await?;
-    for name in ["defaults-second", "defaults-third"] {
+    for (name, readers) in [("defaults-second", 0), ("defaults-third", 3)] {
         let standby = chain.prepare(name).await?;
+        // These nodes start only if the restore puts their volumes and the backup node's on different hosts.
+        let spec = &chain.network["spec"];
+        let spec = json!({
+            "networkRef": {"name": NETWORK}, "replicas": readers, "storage": spec["storage"], "resources": spec["resources"],
+        });
+        let pool = NodePool::new("readers", serde_json::from_value(spec).unwrap());
+        standby.api().create(&PostParams::default(), &pool).await?;
         // Long enough that a backup which has stopped loses too much.
         chain.load(LOSS_MAX.as_secs() + 5).await?;
-        chain.lose_and_restore(Site::Standby(standby)).await?;
+        let printed = chain.lose_and_restore(Site::Standby(standby)).await?;
+        for node in (0..readers).map(|ordinal| format!("readers-{ordinal}")) {
+            assert!(printed.contains(&node), "{printed}");
+            chain.scenario.wait_node_ready(&node, 240).await?;
+        }
     }
     chain.scenario.remove().await
 }
