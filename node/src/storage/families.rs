@@ -55,6 +55,9 @@ impl Family {
     /// The families of accounts and holdings, which are read by random keys and pass through the account cache.
     pub(super) const CACHED: [Self; 2] = [Self::Accounts, Self::State];
 
+    /// Families with random keys, where most tables lack the key that is read. Their tables have Bloom filters.
+    const FILTERED: [Self; 4] = [Self::Accounts, Self::State, Self::Transactions, Self::Batches];
+
     /// Families that grow with the chain and use size-tiered (universal) compaction.
     pub(super) const MERGED_BY_SIZE: [Self; 2] = [Self::Transactions, Self::History];
 
@@ -86,8 +89,7 @@ impl Family {
         // The index or filter of a large table does not fit in a shard of the cache, so every lookup would read all of
         // it again. Partitions have the size of a data block.
         table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
-        if matches!(self, Self::Accounts | Self::State | Self::Transactions) {
-            // A Bloom filter answers most existence checks for accounts and transactions from memory.
+        if Self::FILTERED.contains(&self) {
             table.set_bloom_filter(10.0, false);
             table.set_partition_filters(true);
         }
@@ -133,8 +135,8 @@ impl Family {
             options.set_disable_auto_compactions(true);
         }
         match self {
-            Self::Accounts | Self::State => {
-                // Only entries that the cache lacks are read, and those are rarely in a write buffer.
+            Self::Accounts | Self::State | Self::Batches => {
+                // Most reads are for new batches, or entries that the cache lacks. Neither is usually in a write buffer.
                 options.set_memtable_whole_key_filtering(true);
                 options.set_memtable_prefix_bloom_ratio(0.02);
             }
@@ -146,7 +148,7 @@ impl Family {
             Self::History => options.set_compaction_filter("history", move |_, key, _| {
                 keep_above(horizons.history.load(Ordering::Relaxed), key.last_chunk())
             }),
-            Self::Consensus | Self::Blocks | Self::Batches | Self::Ledger | Self::Events => {}
+            Self::Consensus | Self::Blocks | Self::Ledger | Self::Events => {}
         }
         options.set_block_based_table_factory(&table);
         options
@@ -243,6 +245,27 @@ mod tests {
                 assert_eq!(value.is_some(), number % 2 == 0);
                 assert!((1..20_000).contains(&bytes), "a lookup in {family:?} read {bytes} bytes");
             }
+        }
+    }
+
+    #[test]
+    fn lookups_of_absent_keys_search_almost_no_table_or_write_buffer() {
+        let key = |number: u64| [number.to_be_bytes(); 4].concat();
+        let folder = tempfile::tempdir().unwrap();
+        let database = Database::open(folder.path()).unwrap();
+        for family in [Family::Accounts, Family::State, Family::Batches] {
+            let handle = database.family(family).unwrap();
+            ingest(&database.db, family, "table", (0..=1_000).map(|number| Ok((key(2 * number), [1; 37])))).unwrap();
+            database.db.put_cf(handle, key(0), [2]).unwrap();
+            set_perf_stats(PerfStatsLevel::EnableCount);
+            let mut counters = PerfContext::default();
+            counters.reset();
+            for number in 0..1_000 {
+                assert_eq!(database.db.get_cf(handle, key(2 * number + 1)).unwrap(), None);
+            }
+            let skipped = [PerfMetric::BloomSstMissCount, PerfMetric::BloomMemtableMissCount];
+            let skipped = skipped.map(|metric| counters.metric(metric));
+            assert!(skipped.iter().all(|count| *count > 950), "{family:?}: {skipped:?}");
         }
     }
 
