@@ -286,7 +286,8 @@ pub(crate) fn mark_in_sync(observed: &mut node_pool::observe::Observed, name: &s
     let node = observed.nodes.iter_mut().find(|node| node.metadata.name.as_deref() == Some(name)).unwrap();
     let condition = |type_: &str| json!({"type": type_, "status": "True", "reason": "InSync", "message": "", "lastTransitionTime": Time(now())});
     let status = json!({
-        "observedGeneration": node.metadata.generation, "power": "0", "conditions": [condition("Ready"), condition("UpToDate")],
+        "observedGeneration": node.metadata.generation, "power": "0", "height": 9,
+        "conditions": [condition("Ready"), condition("UpToDate")],
     });
     node.status = Some(serde_json::from_value(status).unwrap());
     observed.pods.retain(|pod| pod.metadata.name.as_deref() != Some(name));

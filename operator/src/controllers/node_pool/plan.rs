@@ -23,7 +23,6 @@ use crate::{
     domain::{
         conditions::{Reason, find, is_true},
         history::{self, Keeper},
-        hosts,
         ownership::{Ownership, adopting, adoption, ownership},
         quorum, rollout,
     },
@@ -329,13 +328,13 @@ impl<'a> Planner<'a> {
 
     /// Deletes surplus nodes, highest ordinal first. A node that may vote is kept: the chain decides who validates, and
     /// scaling down a pool must not remove voting power. A node with the last copy of a block is kept too, unless the
-    /// spec asks for no nodes at all. A lost node is kept until its replacement has run. Returns the writes, and the
+    /// spec asks for no nodes at all. A lost node is kept until its replacement has blocks. Returns the writes, and the
     /// names of the lost nodes that are kept.
     fn remove(&mut self, members: &[Member<'_>], wanted: &[String]) -> (Vec<Step>, Vec<String>) {
         let (observed, mut steps, mut kept) = (self.observed, Vec::new(), Vec::new());
-        // A node that has taken over an old volume has yet to show that it can start, so the PVCs are no evidence.
-        let pending =
-            wanted.iter().find(|name| named(&observed.nodes, name).is_none_or(|node| !hosts::has_run(node, &[])));
+        // After a restore, the lost node's volume may hold the only chain, although the node has never reported it.
+        let has_blocks = |node: &BizraNode| Keeper::of(node).height > 0;
+        let pending = wanted.iter().find(|name| !named(&observed.nodes, name).is_some_and(has_blocks));
         let mut extra: Vec<&Member<'_>> = members.iter().filter(|member| !wanted.contains(&member.name)).collect();
         extra.sort_by_key(|member| Reverse(member.ordinal));
         let mut remaining: Vec<&Keeper> = self.observed.keepers.iter().collect();
@@ -345,7 +344,7 @@ impl<'a> Planner<'a> {
             if let (Some(loss), Some(pending)) = (&loss, pending) {
                 let replacement = members.iter().find(|member| member.name == *pending);
                 let why = replacement.map_or_else(|| "being created".to_owned(), Member::not_ready_reason);
-                self.wait(Code::ReplacingNode, format!("{name}: {}; waiting for {pending} to start: {why}", loss.what));
+                self.wait(Code::ReplacingNode, format!("{name}: {}; waiting for {pending} to sync: {why}", loss.what));
                 kept.push(name.clone());
                 continue;
             }

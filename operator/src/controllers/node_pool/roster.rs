@@ -1,9 +1,9 @@
 //! Decides which nodes a pool should have. Performs no I/O.
 //!
 //! The pool keeps `replicas` nodes and prefers the lowest ordinals. A node on a lost host is deleted once its
-//! replacement has run. Its volume, and its process if still running, stay on that host. A node counts as lost only after
-//! `hostGraceSeconds`, and only if two sources agree: Kubernetes has lost the host, and the node does not respond to
-//! the operator.
+//! replacement has blocks. Its volume, and its process if still running, stay on that host. A node counts as lost only
+//! after `hostGraceSeconds`, and only if two sources agree: Kubernetes has lost the host, and the node does not respond
+//! to the operator.
 
 use std::collections::BTreeSet;
 

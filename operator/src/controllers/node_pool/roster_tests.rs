@@ -119,7 +119,7 @@ fn a_replacement_never_gets_a_leftover_volume() {
 }
 
 #[test]
-fn a_lost_node_is_kept_until_its_replacement_has_run_and_its_volume_is_then_not_reused() {
+fn a_lost_node_is_kept_until_its_replacement_has_blocks_and_its_volume_is_then_not_reused() {
     let one = pool(&json!({"replicas": 1}));
     let mut observed = after(&pool_observed(&one, 0..2), 9_000);
     observed.pods = ["readers-0", "readers-1"].map(unschedulable).into();
@@ -137,6 +137,22 @@ fn a_lost_node_is_kept_until_its_replacement_has_run_and_its_volume_is_then_not_
     observed.claims[0].metadata.annotations = serde_json::from_value(patch["metadata"]["annotations"].clone()).unwrap();
     (observed.nodes, observed.pods) = (Vec::new(), Vec::new());
     assert_eq!(names(&one, &observed), ["readers-1"], "a pool that is applied again");
+}
+
+#[test]
+fn a_restored_node_that_has_never_run_is_not_replaced_by_an_empty_one() {
+    let one = pool(&json!({"replicas": 1}));
+    let mut observed = after(&pool_observed(&one, 0..2), 9_000);
+    observed.claims = ["readers-0", "readers-1"].map(bound_claim).into();
+    // Only the pod of the restore has used this volume.
+    observed.claims[0].annotations_mut().insert("volume.kubernetes.io/selected-node".to_owned(), "h1".to_owned());
+    (observed.nodes[0].status, observed.pods[0]) = (None, unschedulable("readers-0"));
+    observed.nodes[1].status.as_mut().unwrap().height = Some(0);
+    assert_eq!(names(&one, &observed), ["readers-1"]);
+    assert_eq!(steps(&one, &observed), Vec::<String>::new());
+
+    mark_in_sync(&mut observed, "readers-0");
+    assert_eq!(steps(&one, &observed), ["delete readers-1"]);
 }
 
 #[test]
