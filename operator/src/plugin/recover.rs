@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{
     api::{Activity, BizraNode, Network, NodePool, NodeTemplate},
-    domain::ownership::{Ownership, ownership},
+    domain::role,
     resources::{
         backup::Recovery,
         genesis, labels, names,
@@ -206,8 +206,7 @@ async fn as_applied(client: &Client, network: &Network, mut node: BizraNode) -> 
             let pools = Api::<NodePool>::namespaced(client.clone(), &network.namespace().unwrap_or_default());
             pools.get_opt(pool).await?.map(|pool| pool.spec.template)
         }
-        None => (ownership(&node.metadata, network) == Ownership::Ours)
-            .then(|| NodeTemplate { backup: None, ..of_network.clone() }),
+        None => role::is_of_network(&node, Some(network)).then(|| NodeTemplate { backup: None, ..of_network.clone() }),
     };
     let Some(applied) = applied else { return Ok(node) };
     let template = &mut node.spec.template;
@@ -332,6 +331,7 @@ fn show(folder: &Path, surveyed: &[Surveyed]) -> String {
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::controllers::fixtures;
 
@@ -348,6 +348,15 @@ mod tests {
             report: Ok(serde_json::json!({"height": 9, "publicKey": key, "validators": validators}).to_string()),
         });
         show(Path::new("d"), &summarize(&[&fixtures::node(0), &replacement, &fixtures::node(1)], &outputs))
+    }
+
+    #[tokio::test]
+    async fn a_validator_that_awaits_adoption_gets_the_networks_settings() {
+        let (mut network, mut orphan) = (fixtures::network("demo-1"), fixtures::node(0));
+        network.spec.template.image.tag = Some("new".to_owned());
+        orphan.metadata.owner_references = None;
+        let applied = as_applied(&Client::new(axum::Router::new(), "default"), &network, orphan).await.unwrap();
+        assert_eq!(applied.spec.template.image.tag.as_deref(), Some("new"));
     }
 
     #[test]

@@ -64,30 +64,29 @@ pub(super) struct Reader<'a> {
 }
 
 /// Reads all volumes. A new volume can be bound to the host of its first pod, and pods avoid each other only while they
-/// run. They therefore start together, and none starts if the API server rejects one.
+/// run. They therefore start together, after each has passed a dry run. A quota can still reject the later ones.
 pub(super) async fn read_all(readers: &[Reader<'_>]) -> Result<Vec<SurveyOutput>, CommandError> {
     let pods = join_all(readers.iter().map(|reader| reader.prepare_pod(RefusedKeys::Keep))).await;
-    let pods = pods.into_iter().map(separate_refusal).collect::<Result<Vec<_>, _>>()?;
-    join_all(readers.iter().zip(pods).map(|(reader, pod)| reader.read(pod))).await.into_iter().collect()
-}
-
-/// A refusal concerns only one node, whereas any other error ends the survey.
-fn separate_refusal<T>(result: Result<T, CommandError>) -> Result<Result<T, String>, CommandError> {
-    match result {
-        Err(CommandError::Refused(why)) => Ok(Err(why)),
-        result => result.map(Ok),
+    let mut reads = Vec::new();
+    for (reader, pod) in readers.iter().zip(pods) {
+        match pod {
+            // A refusal concerns only one node, whereas any other error ends the survey.
+            Ok(_) | Err(CommandError::Refused(_)) => reads.push(reader.read(pod)),
+            Err(error) => return Err(error),
+        }
     }
+    join_all(reads).await.into_iter().collect()
 }
 
 impl Reader<'_> {
     /// Reads the volume, and deletes the pod.
-    async fn read(&self, first: Result<Pod, String>) -> Result<SurveyOutput, CommandError> {
-        let output = match first {
-            Ok(pod) => Box::pin(self.run_pods(pod)).await,
-            Err(why) => Err(CommandError::Refused(why)),
-        };
+    async fn read(&self, first: Result<Pod, CommandError>) -> Result<SurveyOutput, CommandError> {
+        let output = async { Box::pin(self.run_pods(first?)).await }.await;
         self.delete_pod().await?;
-        Ok(separate_refusal(output)?.unwrap_or_else(|why| SurveyOutput { key: None, report: Err(why) }))
+        match output {
+            Err(CommandError::Refused(why)) => Ok(SurveyOutput { key: None, report: Err(why) }),
+            output => output,
+        }
     }
 
     async fn run_pods(&self, mut next: Pod) -> Result<SurveyOutput, CommandError> {
