@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use tokio::process::Command;
 
-use crate::scenario::ScenarioError;
+use crate::scenario::{ScenarioError, from_root};
 
 /// The hosts of the embedded cluster.
 #[derive(Clone, Debug)]
@@ -52,8 +52,9 @@ impl Hosts {
     }
 
     fn line(&self, arguments: &[&str]) -> Vec<String> {
-        let program = self.cluster.to_string_lossy().into_owned();
-        std::iter::once(program).chain(arguments.iter().map(|&argument| argument.to_owned())).collect()
+        let programs =
+            [&from_root("scripts/as-root.sh"), &self.cluster].map(|path| path.to_string_lossy().into_owned());
+        programs.into_iter().chain(arguments.iter().map(|&argument| argument.to_owned())).collect()
     }
 
     /// Runs a command on a host and returns its standard output.

@@ -103,6 +103,19 @@ impl Shell {
         assert!(output.contains(&format!("[{before}: 0]")), "{command} failed:\n{output}");
         output
     }
+
+    /// Runs each command, and returns the output of the last.
+    pub fn run_all(&mut self, commands: &[String]) -> String {
+        commands.iter().fold(String::new(), |_, command| self.run(command))
+    }
+
+    /// Puts the product's programs on the `PATH`, and selects a namespace in a copy of this kubeconfig.
+    pub fn connect(&mut self, kubeconfig: &str, namespace: &str) {
+        let (programs, copy) = (bizra_test_support::program(""), self.log.with_file_name("kubeconfig"));
+        std::fs::copy(kubeconfig, &copy).unwrap();
+        self.run(&format!("export PATH={}:$PATH KUBECONFIG={}", programs.display(), copy.display()));
+        self.run(&format!("kubectl config set-context --current --namespace {namespace}"));
+    }
 }
 
 impl Drop for Shell {

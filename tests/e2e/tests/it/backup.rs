@@ -58,21 +58,15 @@ impl Terminal {
     fn open() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let mut shell = Shell::open(directory.path(), "shell");
-        let programs = bizra_test_support::program("");
-        shell.run(&format!("export PATH={}:$PATH ROOT=$PWD; cd {}", programs.display(), directory.path().display()));
+        shell.run(&format!("export ROOT=$PWD; cd {}", directory.path().display()));
         shell.run("install -m 600 $ROOT/config/samples/demo-account.key account.key; ln -s $ROOT/charts charts");
         Self { shell, directory }
     }
 
     /// Selects the namespace in the current cluster.
     fn enter(&mut self, scenario: &Scenario) {
-        self.shell.run(&format!("cp {} kubeconfig; NAMESPACE={}", bizra_e2e::kubeconfig::path(), scenario.namespace));
-        self.shell
-            .run("export KUBECONFIG=$PWD/kubeconfig; kubectl config set-context --current --namespace $NAMESPACE");
-    }
-
-    fn run_all(&mut self, block: &[String]) -> String {
-        block.iter().map(|command| self.shell.run(command)).last().unwrap()
+        self.shell.connect(&bizra_e2e::kubeconfig::path(), &scenario.namespace);
+        self.shell.run(&format!("NAMESPACE={}", scenario.namespace));
     }
 
     fn write_network(&self, network: &Value) {
@@ -146,8 +140,8 @@ impl Chain {
         for (name, value) in s3.settings("writer", "writer") {
             terminal.shell.run(&format!("export {name}={value}"));
         }
-        terminal.run_all(&Step::Key.commands());
-        terminal.run_all(&Step::Prepare.commands());
+        terminal.shell.run_all(&Step::Key.commands());
+        terminal.shell.run_all(&Step::Prepare.commands());
 
         let mut network = small_network(&format!("{name}-1"))?;
         network["spec"]["genesis"] = sample("network-demo")?["spec"]["genesis"].take();
@@ -196,7 +190,7 @@ impl Chain {
     async fn prepare(&mut self, name: &str) -> Result<Scenario, ScenarioError> {
         let site = Scenario::start(name).await?;
         self.terminal.enter(&site);
-        self.terminal.run_all(&Step::Prepare.commands());
+        self.terminal.shell.run_all(&Step::Prepare.commands());
         assert_no_new_chain(&site, &self.network).await?;
         Ok(site)
     }
@@ -206,15 +200,15 @@ impl Chain {
         self.terminal.enter(site);
         self.terminal.write_network(&self.network);
         self.terminal.shell.run("rm -rf bundle bizra-recover-demo");
-        self.terminal.run_all(&Step::Import.commands());
-        self.terminal.run_all(&Step::Recover.commands())
+        self.terminal.shell.run_all(&Step::Import.commands());
+        self.terminal.shell.run_all(&Step::Recover.commands())
     }
 
     /// Runs step 3.
     fn restart(&mut self, printed: &str) {
         sign_and_start(&mut self.terminal.shell, &self.scenario.namespace, printed, &mut self.restarts);
         self.network["spec"]["restarts"] = json!(self.restarts);
-        self.terminal.run_all(&Step::Wait.commands());
+        self.terminal.shell.run_all(&Step::Wait.commands());
         self.terminal.shell.run("RESTARTS=\"$RESTARTS --restart-hash $HASH\"");
     }
 
@@ -332,12 +326,7 @@ async fn restore_with_defaults() -> Result<(), ScenarioError> {
     for (name, readers) in [("defaults-second", 0), ("defaults-third", 3)] {
         let standby = chain.prepare(name).await?;
         // These nodes start only if the restore puts their volumes and the backup node's on different hosts.
-        let spec = &chain.network["spec"];
-        let spec = json!({
-            "networkRef": {"name": NETWORK}, "replicas": readers, "storage": spec["storage"], "resources": spec["resources"],
-        });
-        let pool = NodePool::new("readers", serde_json::from_value(spec).unwrap());
-        standby.api().create(&PostParams::default(), &pool).await?;
+        standby.apply_readers(json!({"replicas": readers, "hostSpread": "Required"})).await?;
         // Long enough that a backup which has stopped loses too much.
         chain.load(LOSS_MAX.as_secs() + 5).await?;
         let printed = chain.lose_and_restore(Site::Standby(standby)).await?;

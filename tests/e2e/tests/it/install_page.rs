@@ -32,17 +32,12 @@ fn every_command_of_the_installation_page_works_as_written() {
     let programs = std::env::var("PATH").unwrap();
     shell.run(&format!("export KUBECONFIG={} PATH={programs}", bizra_e2e::kubeconfig::path()));
     // Uninstall what the previous tests have installed.
-    for command in uninstalling {
-        shell.run(command);
-    }
-    for command in install.iter().chain(network) {
-        shell.run(command);
-    }
+    shell.run_all(uninstalling);
+    shell.run_all(install);
+    shell.run_all(network);
     crate::upgrade_page::follow();
     shell.run("kubectl create namespace elsewhere");
-    for command in moving {
-        shell.run(command);
-    }
+    shell.run_all(moving);
     assert!(shell.run("kubectl get secrets --namespace elsewhere").contains("bizra-authority-"));
     shell.run("kubectl delete namespace elsewhere");
 
@@ -61,8 +56,6 @@ fn every_command_of_the_installation_page_works_as_written() {
     shell.run("kubectl delete namespace ledger --wait=false");
     std::thread::sleep(Duration::from_secs(5));
     shell.run("kubectl get namespace ledger");
-    for command in remove_finalizers {
-        shell.run(command);
-    }
+    shell.run_all(remove_finalizers);
     until(&mut shell, "! kubectl get namespace ledger");
 }

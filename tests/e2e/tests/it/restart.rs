@@ -17,20 +17,10 @@ pub(crate) fn runbook() -> [Vec<String>; 5] {
 pub(crate) fn restart_chain(scenario: &Scenario) {
     let directory = tempfile::tempdir().unwrap();
     let mut shell = Shell::open(directory.path(), "shell");
-    let programs = bizra_test_support::program("");
-    let (path, kubeconfig) = (std::env::var("PATH").unwrap(), bizra_e2e::kubeconfig::path());
-    let work = directory.path().join("work");
-    fs::create_dir(&work).unwrap();
-    shell.run(&format!("export PATH={}:{path}; cp {kubeconfig} {}/kubeconfig", programs.display(), work.display()));
-    shell.run(&format!("cd {} && export KUBECONFIG=$PWD/kubeconfig", work.display()));
-    shell.run(&format!("kubectl config set-context --current --namespace {}", scenario.namespace));
-
-    shell.run("NETWORK=demo");
+    shell.connect(&bizra_e2e::kubeconfig::path(), &scenario.namespace);
+    shell.run(&format!("NETWORK=demo; cd {}", directory.path().display()));
     let [stop, ..] = runbook();
-    let mut printed = String::new();
-    for command in stop {
-        printed = shell.run(&command);
-    }
+    let printed = shell.run_all(&stop);
     sign_and_start(&mut shell, &scenario.namespace, &printed, &mut Vec::new());
 }
 

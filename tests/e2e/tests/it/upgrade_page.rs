@@ -1,5 +1,6 @@
 //! Runs the commands of `docs/upgrades.md` as written, except for the image, which is the running one under a new tag.
 
+use bizra_e2e::hosts::Hosts;
 use bizra_e2e::scenario::from_root;
 use bizra_e2e::shell::{Shell, commands};
 use serde_json::{Value, json};
@@ -13,30 +14,24 @@ pub(crate) fn follow() {
     let [operator, rollout, canary, limit, image] = commands(&page).try_into().unwrap();
     let directory = tempfile::tempdir().unwrap();
     let shell = &mut Shell::open(directory.path(), "shell");
-    let kubeconfig = directory.path().join("kubeconfig");
-    std::fs::copy(bizra_e2e::kubeconfig::path(), &kubeconfig).unwrap();
-    shell.run(&format!("export KUBECONFIG={}", kubeconfig.display()));
+    shell.connect(&bizra_e2e::kubeconfig::path(), "upgrade");
     prepare(shell);
 
     let pods = "kubectl get pods --selector bizra.io/network=demo";
     let before = read_all(shell, pods, "/metadata/uid");
-    for command in operator.iter().chain(&rollout) {
-        shell.run(command);
-    }
+    shell.run_all(&operator);
+    shell.run_all(&rollout);
     let deployment = read(shell, "kubectl get deployment bizra --namespace bizra-system");
     assert_eq!(deployment["spec"]["template"]["spec"]["containers"][0]["image"], NEW_IMAGE);
     assert_eq!(read(shell, "helm get values bizra --namespace bizra-system")["metrics"]["labels"]["release"], "kept");
 
-    for command in &canary {
-        shell.run(command);
-    }
+    shell.run_all(&canary);
     shell.run(r#"kubectl patch bnet demo --type merge --patch '{"spec":{"canary":{"soakSeconds":5}}}'"#);
     shell.run("kubectl bizra wait demo --for current");
     assert_eq!(read_all(shell, pods, "/metadata/uid"), before, "the new operator restarts no node");
 
-    for command in limit.iter().chain(&image) {
-        shell.run(command);
-    }
+    shell.run_all(&limit);
+    shell.run_all(&image);
     assert_eq!(read_all(shell, pods, "/spec/containers/0/image"), [NEW_IMAGE; 5]);
     let node = read(shell, "kubectl get bizranode demo-v0");
     assert_eq!(node["spec"]["protocolVersionLimit"], node["status"]["protocolVersion"].as_u64().unwrap());
@@ -45,17 +40,12 @@ pub(crate) fn follow() {
 
 /// Tags the image on every host, sets a chart value, and starts the network.
 fn prepare(shell: &mut Shell) {
-    shell.run(&format!("export PATH={}:$PATH", bizra_test_support::program("").display()));
-    for host in read_all(shell, "kubectl get nodes", "/metadata/name") {
-        let index = host.trim_start_matches("node");
-        let tag = format!("ctr --namespace k8s.io images tag --force localhost/bizra:dev {NEW_IMAGE}");
-        shell.run(&format!(
-            "scripts/as-root.sh $BIZRA_CLUSTER_BIN/cluster node-exec {index} $BIZRA_CLUSTER_BIN/{tag} </dev/null"
-        ));
-    }
+    let names = read_all(shell, "kubectl get nodes", "/metadata/name");
+    let (hosts, runtime) = (Hosts::embedded().unwrap(), tokio::runtime::Runtime::new().unwrap());
+    runtime.block_on(hosts.tag_image(&names, "localhost/bizra:dev", NEW_IMAGE)).unwrap();
     let value = "--reuse-values --set metrics.labels.release=kept";
     shell.run(&format!("helm upgrade bizra charts/bizra-operator --namespace bizra-system {value}"));
-    shell.run("kubectl create namespace upgrade && kubectl config set-context --current --namespace upgrade");
+    shell.run("kubectl create namespace upgrade");
     for (kind, name, spec) in [
         ("Network", "demo", json!({"chainId": "upgrade-1"})),
         ("NodePool", "readers", json!({"networkRef": {"name": "demo"}})),

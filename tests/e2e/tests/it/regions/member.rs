@@ -52,10 +52,8 @@ impl Member {
         let directory = root.join(name);
         fs::create_dir_all(&directory).unwrap();
         let mut shell = Shell::open(&directory, "shell");
-        let programs = bizra_test_support::program("");
-        shell.run(&format!("export PATH={}:$PATH ROOT=$PWD MEMBER={name}", programs.display()));
-        shell.run(&format!("cd {} && cp {} kubeconfig", directory.display(), region.kubeconfig().await?));
-        shell.run("export KUBECONFIG=$PWD/kubeconfig; kubectl config set-context --current --namespace e2e-$MEMBER");
+        shell.connect(&region.kubeconfig().await?, &format!("e2e-{name}"));
+        shell.run(&format!("export ROOT=$PWD MEMBER={name}; cd {}", directory.display()));
         shell.run("install -m 600 $ROOT/config/samples/demo-account.key account.key");
         Ok(Self { name, network: manifest(name)?, directory, scenario, region, shell })
     }
