@@ -106,6 +106,7 @@ impl Shell {
 
     /// Runs each command, and returns the output of the last.
     pub fn run_all(&mut self, commands: &[String]) -> String {
+        assert!(!commands.is_empty(), "the block has no commands");
         commands.iter().fold(String::new(), |_, command| self.run(command))
     }
 
