@@ -190,7 +190,7 @@ impl RunArgs {
             Plan::new((Client::chain_id(&chain)?, self.memo_bytes, parties), keys, nonces, (end, rate), streams);
         plan.asset = asset;
         let spool = self.sign_into.as_deref().map(|directory| {
-            Spool::sign(&mut plan, chain.finalized_height, directory).map_err(|error| {
+            Spool::sign(plan.clone(), chain.finalized_height, directory).map_err(|error| {
                 CliError::Failed(format!("cannot sign into {}: {error}; check --sign-into", directory.display()))
             })
         });
@@ -224,7 +224,10 @@ struct Source {
 
 impl Source {
     fn next(&mut self, seconds: u64, height: u64) -> Result<Option<Section>, CliError> {
-        self.spool.as_mut().map_or_else(|| Ok(self.plan.sign(seconds, height)), Spool::read).map_err(CliError::failed)
+        match &mut self.spool {
+            Some(spool) => spool.next(&mut self.plan, height).map_err(CliError::failed),
+            None => Ok(self.plan.sign(seconds, height)),
+        }
     }
 }
 

@@ -27,6 +27,7 @@ impl Pattern {
 }
 
 /// Chooses the accounts of each transaction.
+#[derive(Clone)]
 pub(super) struct Parties {
     pattern: Pattern,
     random: RandomState,

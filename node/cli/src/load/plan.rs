@@ -27,7 +27,7 @@ pub(super) const TRANSFER_BYTES: u32 = 196;
 pub(super) const DEFAULT_MEMO_BYTES: u16 = 60;
 
 /// Blocks until a transfer expires. At 40 blocks per second, this outlasts a section and its drain time.
-const EXPIRY_BLOCKS: u64 = 90_000;
+pub(super) const EXPIRY_BLOCKS: u64 = 90_000;
 
 /// Seconds of the schedule that are signed together.
 pub(super) const SECTION_SECONDS: u64 = 10;
@@ -43,13 +43,14 @@ pub(super) struct Scheduled {
 }
 
 /// The part of a run that is not signed yet.
+#[derive(Clone)]
 pub(super) struct Plan {
     /// The asset to pay in instead of the coin.
     pub(super) asset: Option<AssetLoad>,
     chain: ChainId,
     memo: Vec<u8>,
     parties: Parties,
-    keys: Vec<SigningKey>,
+    keys: Arc<Vec<SigningKey>>,
     /// The next nonce of each account.
     nonces: Vec<u64>,
     streams: NonZeroUsize,
@@ -97,7 +98,7 @@ impl Plan {
             chain,
             memo: vec![b'.'; memo_bytes.into()],
             parties,
-            keys,
+            keys: Arc::new(keys),
             nonces,
             streams,
             rate,
@@ -129,10 +130,13 @@ impl Plan {
         self.left() == 0
     }
 
-    /// Signs the next `seconds` of the schedule, given the chain's height. Returns `None` at the end.
-    ///
-    /// Transactions are spaced evenly. Each account uses one stream, so that its nonces arrive in order.
-    pub(super) fn sign(&mut self, seconds: u64, height: u64) -> Option<Section> {
+    /// Advances by `seconds` without signing.
+    pub(super) fn skip(&mut self, seconds: u64) {
+        self.advance(seconds);
+    }
+
+    /// Spaces the next transactions evenly. Each account uses one stream, so that its nonces arrive in order.
+    fn advance(&mut self, seconds: u64) -> Option<Vec<Vec<Slot>>> {
         let (rate, first, begun) = (self.rate(), self.signed, self.begun);
         let count = self.left().min(seconds * rate);
         if count == 0 {
@@ -149,6 +153,12 @@ impl Plan {
                 *nonce += 1;
             }
         }
+        Some(slots)
+    }
+
+    /// Signs the next `seconds` of the schedule, given the chain's height. Returns `None` at the end.
+    pub(super) fn sign(&mut self, seconds: u64, height: u64) -> Option<Section> {
+        let slots = self.advance(seconds)?;
         let (keys, expiry_height) = (&self.keys, height.saturating_add(EXPIRY_BLOCKS));
         let sign = |slot: &Slot| -> Option<Scheduled> {
             let key = keys.get(slot.account)?;
