@@ -333,7 +333,7 @@ impl<'a> Planner<'a> {
     fn remove(&mut self, members: &[Member<'_>], wanted: &[String]) -> (Vec<Step>, Vec<String>) {
         let (observed, mut steps, mut kept) = (self.observed, Vec::new(), Vec::new());
         // After a restore, the lost node's volume may hold the only chain, although the node has never reported it.
-        let has_blocks = |node: &BizraNode| Keeper::of(node).height > 0;
+        let has_blocks = |node: &BizraNode| node.status.as_ref().and_then(|status| status.height) > Some(0);
         let pending = wanted.iter().find(|name| !named(&observed.nodes, name).is_some_and(has_blocks));
         let mut extra: Vec<&Member<'_>> = members.iter().filter(|member| !wanted.contains(&member.name)).collect();
         extra.sort_by_key(|member| Reverse(member.ordinal));
