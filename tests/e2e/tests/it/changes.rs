@@ -16,9 +16,14 @@ use serde_json::json;
 
 type Outcome = Result<(), ScenarioError>;
 
-/// Name and tag of the image that the operator was installed with.
+/// The image that every host has loaded.
+pub(crate) fn loaded_image() -> String {
+    std::env::var("BIZRA_IMAGE").unwrap_or_else(|_| "localhost/bizra:dev".to_owned())
+}
+
+/// Name and tag of that image.
 pub(crate) fn image() -> (String, String) {
-    let image = std::env::var("BIZRA_IMAGE").unwrap_or_else(|_| "localhost/bizra:dev".to_owned());
+    let image = loaded_image();
     let (name, tag) = image.rsplit_once(':').expect("BIZRA_IMAGE has a tag");
     (name.to_owned(), tag.to_owned())
 }

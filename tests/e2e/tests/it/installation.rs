@@ -7,6 +7,8 @@ use k8s_openapi::api::core::v1::{Namespace, Node, Pod};
 use kube::api::{Api, ListParams};
 use serde_json::json;
 
+use crate::changes::loaded_image;
+
 type Outcome = Result<(), ScenarioError>;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -16,11 +18,6 @@ const REPOSITORY: &str = "localhost/elsewhere/ledger";
 async fn bash(script: &str) -> Result<String, ScenarioError> {
     let root = from_root(".").display().to_string();
     run(&["env", "--chdir", root.as_str(), "bash", "-euc", script].map(str::to_owned)).await
-}
-
-fn loaded_image() -> String {
-    let (repository, tag) = crate::changes::image();
-    format!("{repository}:{tag}")
 }
 
 async fn host_names(scenario: &Scenario) -> Result<Vec<String>, ScenarioError> {

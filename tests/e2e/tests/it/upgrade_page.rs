@@ -42,7 +42,7 @@ pub(crate) fn follow() {
 fn prepare(shell: &mut Shell) {
     let names = read_all(shell, "kubectl get nodes", "/metadata/name");
     let (hosts, runtime) = (Hosts::embedded().unwrap(), tokio::runtime::Runtime::new().unwrap());
-    runtime.block_on(hosts.tag_image(&names, "localhost/bizra:dev", NEW_IMAGE)).unwrap();
+    runtime.block_on(hosts.tag_image(&names, &crate::changes::loaded_image(), NEW_IMAGE)).unwrap();
     let value = "--reuse-values --set metrics.labels.release=kept";
     shell.run(&format!("helm upgrade bizra charts/bizra-operator --namespace bizra-system {value}"));
     shell.run("kubectl create namespace upgrade");
