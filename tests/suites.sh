@@ -46,6 +46,7 @@ unprivileged_steps() {
 
 tooling_steps() {
     step shards tests/check-shards.sh
+    step image-context tests/with.sh bizra-image -- scripts/as-root.sh tests/image/context.sh "$bin/bizra-image"
     step cluster-unit tests/go-unit.sh tools/cluster ./cmd/cluster ./csi/... ./internal/... ./policy/...
     rust_step scripts $cargo_test --as-root --test scripts -- --include-ignored
 }
