@@ -26,7 +26,7 @@ defaultNodeImage: ""
 defaultImagePullSecrets: []
 
 # Namespaces to watch. If empty, the operator watches all namespaces. Otherwise, it gets a Role in each listed namespace
-# instead of a ClusterRole.
+# instead of a ClusterRole, and may read every Secret there, which it needs for owner keys.
 watchNamespaces: []
 
 # ValidatingAdmissionPolicies that limit the images, Secrets and service accounts of the pods in the watched namespaces
