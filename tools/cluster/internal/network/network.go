@@ -23,17 +23,17 @@ func network(prefix netip.Prefix) *net.IPNet {
 
 // InUse lists the ranges that the machine routes over links that are not the cluster's.
 func InUse(place layout.Layout) ([]netip.Prefix, error) {
-	links, err := netlink.LinkList()
+	links, err := listLinks()
 	if err != nil {
-		return nil, fmt.Errorf("listing links: %w", err)
+		return nil, err
 	}
 	ours := map[int]bool{}
 	for _, link := range links {
 		ours[link.Attrs().Index] = strings.HasPrefix(link.Attrs().Name, place.LinkPrefix())
 	}
-	routes, err := netlink.RouteList(nil, netlink.FAMILY_ALL)
+	routes, err := listRoutes()
 	if err != nil {
-		return nil, fmt.Errorf("listing routes: %w", err)
+		return nil, err
 	}
 	var prefixes []netip.Prefix
 	for _, route := range routes {
@@ -95,9 +95,9 @@ func Owner(place layout.Layout) string {
 
 // Others returns the state directories of the machine's other clusters, from the aliases of their bridges.
 func Others(place layout.Layout) ([]string, error) {
-	links, err := netlink.LinkList()
+	links, err := listLinks()
 	if err != nil {
-		return nil, fmt.Errorf("listing links: %w", err)
+		return nil, err
 	}
 	var directories []string
 	for _, link := range links {
@@ -194,9 +194,9 @@ func RemoveLink(name string) error {
 
 // Links lists the cluster's links in the root namespace.
 func Links(place layout.Layout) ([]string, error) {
-	links, err := netlink.LinkList()
+	links, err := listLinks()
 	if err != nil {
-		return nil, fmt.Errorf("listing links: %w", err)
+		return nil, err
 	}
 	var names []string
 	for _, link := range links {
