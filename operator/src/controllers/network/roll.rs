@@ -206,6 +206,10 @@ fn settle_permit(
         return;
     }
     let is_another = member.pod_uid() != permit.pod_uid;
+    if is_another && member.is_full_node {
+        // It needed the permit only because it did not respond. Its pool checks whether the new pod syncs.
+        return;
+    }
     if is_another && member.pod_is_current() == Some(false) {
         // The pod was lost and recreated from the previous template. The new pod needs its own permit.
         return;
@@ -334,11 +338,11 @@ fn choose(
             blocker.get_or_insert(Progress::Waiting(Reason::new(Code::RevisionPending, message)));
             continue;
         }
-        // The canary never blocks a rollback.
+        // The canary never blocks a rollback, or a full node such as itself.
         let image = if member.source.is_some() { &roll.rollout.wanted.image } else { &member.node.spec.template.image };
         let is_rollback = member.source.is_some() && wanted != roll.rollout.target;
-        let objection =
-            if is_rollback || member.runs_image(image) { None } else { canary::objection(network, observed, image) };
+        let is_exempt = is_rollback || member.is_full_node || member.runs_image(image);
+        let objection = if is_exempt { None } else { canary::objection(network, observed, image) };
         let refusal = objection.or_else(|| match census.may_stop(&member.name) {
             verdict if verdict.permits(QuorumLoss::of(allowed, &wanted)) => None,
             Verdict::Safe => None,

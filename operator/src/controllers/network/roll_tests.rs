@@ -19,6 +19,8 @@ use crate::{
     },
 };
 
+#[path = "roll/full_node_tests.rs"]
+mod full_node;
 #[path = "roll/interrupted_tests.rs"]
 mod interrupted;
 #[path = "roll/rejected_tests.rs"]

@@ -32,6 +32,8 @@ pub(super) struct Member<'a> {
     has_template: bool,
     loss: Option<Loss>,
     pub voting_state: VotingState,
+    /// True if the node has no power in the census, and the Network does not set its template.
+    pub is_full_node: bool,
 }
 
 impl Member<'_> {
@@ -136,6 +138,8 @@ pub(super) fn members<'a>(
             pod,
             loss: pod.and_then(|pod| hosts::loss(node, pod, &observed.claims)),
             voting_state: census.map_or(VotingState::NotVoting, |census| census.voting_state(&name)),
+            is_full_node: source.is_none()
+                && census.is_some_and(|census| census.powers().all(|(voter, _)| voter != name)),
             assigned: source.map_or_else(|| revision::of_template(&node.spec.template), rollout::assigned)?,
             has_template: match source.filter(|source| source.spec.template != node.spec.template) {
                 Some(source) => {
