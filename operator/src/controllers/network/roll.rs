@@ -206,12 +206,9 @@ fn settle_permit(
         return;
     }
     let is_another = member.pod_uid() != permit.pod_uid;
-    if is_another && member.is_full_node {
-        // It needed the permit only because it did not respond. Its pool checks whether the new pod syncs.
-        return;
-    }
-    if is_another && member.pod_is_current() == Some(false) {
-        // The pod was lost and recreated from the previous template. The new pod needs its own permit.
+    // A node outside the quorum needed the permit only because it did not respond; its pool checks whether the new pod
+    // syncs. A pod that was lost and recreated from the previous template needs its own permit.
+    if is_another && (member.is_outside_quorum || member.pod_is_current() == Some(false)) {
         return;
     }
     let is_created = member.assigned == permit.revision && member.pod_is_current() == Some(true);
@@ -341,7 +338,7 @@ fn choose(
         // The canary never blocks a rollback, or a full node such as itself.
         let image = if member.source.is_some() { &roll.rollout.wanted.image } else { &member.node.spec.template.image };
         let is_rollback = member.source.is_some() && wanted != roll.rollout.target;
-        let is_exempt = is_rollback || member.is_full_node || member.runs_image(image);
+        let is_exempt = is_rollback || member.is_outside_quorum || member.runs_image(image);
         let objection = if is_exempt { None } else { canary::objection(network, observed, image) };
         let refusal = objection.or_else(|| match census.may_stop(&member.name) {
             verdict if verdict.permits(QuorumLoss::of(allowed, &wanted)) => None,

@@ -33,7 +33,7 @@ pub(super) struct Member<'a> {
     loss: Option<Loss>,
     pub voting_state: VotingState,
     /// True if the node has no power in the census, and the Network does not set its template.
-    pub is_full_node: bool,
+    pub is_outside_quorum: bool,
 }
 
 impl Member<'_> {
@@ -138,7 +138,7 @@ pub(super) fn members<'a>(
             pod,
             loss: pod.and_then(|pod| hosts::loss(node, pod, &observed.claims)),
             voting_state: census.map_or(VotingState::NotVoting, |census| census.voting_state(&name)),
-            is_full_node: source.is_none()
+            is_outside_quorum: source.is_none()
                 && census.is_some_and(|census| census.powers().all(|(voter, _)| voter != name)),
             assigned: source.map_or_else(|| revision::of_template(&node.spec.template), rollout::assigned)?,
             has_template: match source.filter(|source| source.spec.template != node.spec.template) {
