@@ -1,6 +1,7 @@
 package network
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -19,7 +20,7 @@ func isolated(t *testing.T) bool {
 	if os.Getenv(variable) != "" {
 		return true
 	}
-	command := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+	command := exec.Command(os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")
 	command.Env = append(os.Environ(), variable+"=1")
 	command.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags:  syscall.CLONE_NEWUSER | syscall.CLONE_NEWNET,
@@ -30,6 +31,8 @@ func isolated(t *testing.T) bool {
 		t.Fatalf("%s", output)
 	} else if err != nil {
 		t.Skipf("this machine allows no user namespaces: %v", err)
+	} else if bytes.Contains(output, []byte("--- SKIP")) {
+		t.Skipf("%s", output)
 	}
 	return false
 }
