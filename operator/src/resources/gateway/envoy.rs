@@ -479,7 +479,9 @@ impl Route {
                 "name": "envoy.retry_host_predicates.previous_hosts",
                 "typed_config": typed("extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate", json!({})),
             }],
-            "host_selection_retry_max_attempts": 3,
+            // Envoy derives each candidate from the user's hash, so every retry gets the same ones. With two nodes,
+            // n candidates are all the failed node for one user in 2^n.
+            "host_selection_retry_max_attempts": 32,
         });
         if let Some(attempt) = self.attempt {
             policy["retry_on"] = json!("connect-failure,refused-stream,reset,gateway-error");

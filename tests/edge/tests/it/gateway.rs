@@ -34,7 +34,7 @@ pub(crate) struct Edge {
 }
 
 impl Edge {
-    fn start(gateways: usize, requests_per_minute: i32) -> Self {
+    pub(crate) fn start(gateways: usize, requests_per_minute: i32) -> Self {
         Self::with_nodes(2, gateways, requests_per_minute)
     }
 
@@ -370,63 +370,6 @@ async fn key_rotation_under_load_rejects_no_request() {
     edge.issuer.publish(&[&second]);
     request_until_keys_are_fetched(&edge.stack, &mut client).await;
     assert_eq!(edge.client(0, "first").get("/v1/chain").await.status, 401, "the old key must be rejected");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_unresponsive_node_is_ejected_after_five_failures_and_later_restored() {
-    let edge = Edge::start(1, 100_000);
-    // The node that served each request of a user, according to the access log.
-    let nodes = |user: &str| -> Vec<Value> {
-        edge.stack.log(0).iter().filter(|line| line["user"] == user).map(|line| line["node"].clone()).collect()
-    };
-    let metric = |name: &str| edge.stack.metrics(0).count(name, &["\"read-http\""]);
-    // An attempt times out, or fails when the connection's keepalive does.
-    let timeouts = || metric("envoy_cluster_upstream_rq_retry");
-    let is_ejected = || metric("envoy_cluster_outlier_detection_ejections_active") > 0;
-    let hung = Value::from(edge.stack.full_node(0).to_string());
-
-    // Find a user whose requests go to the first node. A single request may have been retried at the other node.
-    let mut candidates = (0..100).map(|number| format!("user-{number}"));
-    let (user, mut client) = loop {
-        let user = candidates.next().expect("some user is routed to the first node");
-        let mut client = edge.client(0, &user);
-        for _ in 0..3 {
-            client.get("/v1/chain").await;
-        }
-        if wait("the log", || Some(nodes(&user)).filter(|nodes| nodes.len() == 3)).iter().all(|node| *node == hung) {
-            break (user, client);
-        }
-    };
-
-    edge.stack.suspend_node(0);
-    let before = timeouts();
-    for failures in 0..5 {
-        assert!(!is_ejected(), "the node was ejected after {failures} failures");
-        assert_eq!(client.get("/v1/chain").await.status, 200, "another node responds instead");
-    }
-    wait("the ejection", || is_ejected().then_some(()));
-    let at_ejection = timeouts();
-    assert!(at_ejection >= before + 5, "{} attempts timed out", at_ejection - before);
-    // The ejection ends after some seconds, which can be before the last request on a slow machine.
-    let mut sent = 0;
-    while sent < 25 {
-        assert_eq!(client.get("/v1/chain").await.status, 200);
-        sent += 1;
-        let now = timeouts();
-        if !is_ejected() {
-            assert!(sent > 1, "the ejection ended before a request was sent");
-            break;
-        }
-        assert_eq!(now, at_ejection, "a request waited for the ejected node");
-    }
-
-    edge.stack.signal_node(0, "-CONT");
-    let mut progress = Progress::new("the node to get requests again");
-    while !nodes(&user).iter().skip(3 + 5 + sent).any(|node| *node == hung) {
-        progress.observe(());
-        client.get("/v1/chain").await;
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
 }
 
 #[test]

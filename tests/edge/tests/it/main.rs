@@ -4,6 +4,7 @@
 mod batches;
 mod configuration;
 mod cursors;
+mod failover;
 mod fairness;
 mod gateway;
 mod hydra;
