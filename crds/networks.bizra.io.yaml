@@ -124,6 +124,8 @@ spec:
                               type: object
                             weight:
                               format: int32
+                              maximum: 2147483647.0
+                              minimum: -2147483648.0
                               type: integer
                           required:
                           - preference
@@ -278,6 +280,8 @@ spec:
                               type: object
                             weight:
                               format: int32
+                              maximum: 2147483647.0
+                              minimum: -2147483648.0
                               type: integer
                           required:
                           - podAffinityTerm
@@ -468,6 +472,8 @@ spec:
                               type: object
                             weight:
                               format: int32
+                              maximum: 2147483647.0
+                              minimum: -2147483648.0
                               type: integer
                           required:
                           - podAffinityTerm
@@ -688,6 +694,7 @@ spec:
                     default: 0
                     description: Increase this number to rotate the CAs immediately.
                     format: int32
+                    maximum: 2147483647.0
                     minimum: 0.0
                     type: integer
                 type: object
@@ -1578,6 +1585,8 @@ spec:
                       owners:
                         additionalProperties:
                           format: int32
+                          maximum: 2147483647.0
+                          minimum: -2147483648.0
                           type: integer
                         description: Serving rates of individual owners in MiB/s, by address. Each must be at least 1.
                         maxProperties: 128
@@ -1840,6 +1849,7 @@ spec:
               protocolVersionLimit:
                 description: Highest protocol version that the nodes vote to activate. Set it to the chain's current version before you change the image, to keep a rollback possible, and remove it to complete the upgrade. It never lowers the chain's version.
                 format: int32
+                maximum: 2147483647.0
                 minimum: 1.0
                 type: integer
               reconciliation:
@@ -2144,9 +2154,13 @@ spec:
                       type: array
                     maxSkew:
                       format: int32
+                      maximum: 2147483647.0
+                      minimum: -2147483648.0
                       type: integer
                     minDomains:
                       format: int32
+                      maximum: 2147483647.0
+                      minimum: -2147483648.0
                       type: integer
                     nodeAffinityPolicy:
                       maxLength: 1024
@@ -2189,6 +2203,8 @@ spec:
                 default: 4
                 description: Number of validators, all with the same initial voting power. A network of 3f + 1 validators tolerates f faults. After genesis, validators join and leave one at a time through transactions from their owners, and the highest ordinal leaves first. `Validator` objects that users create are not counted. The minimum is 4, or 1 with `peering`.
                 format: int32
+                maximum: 2147483647.0
+                minimum: -2147483648.0
                 type: integer
                 x-kubernetes-validations:
                 - message: a Network manages at most 31 validators; set spec.validators to 31 or less
@@ -2614,16 +2630,22 @@ spec:
                     default: 0
                     description: Number of validators that the spec requests.
                     format: int32
+                    maximum: 2147483647.0
+                    minimum: -2147483648.0
                     type: integer
                   ready:
                     default: 0
                     description: Number of validators that report being in sync and able to vote.
                     format: int32
+                    maximum: 2147483647.0
+                    minimum: -2147483648.0
                     type: integer
                   voting:
                     default: 0
                     description: Number of validators whose signature is in a recent certificate.
                     format: int32
+                    maximum: 2147483647.0
+                    minimum: -2147483648.0
                     type: integer
                 type: object
               version:

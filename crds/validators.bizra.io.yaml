@@ -87,6 +87,8 @@ spec:
                 default: 300
                 description: Time in seconds for which the host (Kubernetes node) of the validator's node must be unreachable, according to Kubernetes and with no response from the node, before a node with a new name and key replaces it. The old node terminates once its host has returned and the new key votes; its volume is kept. The same time applies to a pod that cannot be scheduled with its volume.
                 format: int32
+                maximum: 2147483647.0
+                minimum: -2147483648.0
                 type: integer
                 x-kubernetes-validations:
                 - message: a shorter grace period would treat brief outages as a lost host; set spec.hostGraceSeconds to 10 or more
@@ -274,6 +276,8 @@ spec:
                   threshold:
                     description: How many of the keys must sign.
                     format: int32
+                    maximum: 2147483647.0
+                    minimum: -2147483648.0
                     type: integer
                 required:
                 - keys

@@ -102,8 +102,12 @@ fn kind_of(field: &Value) -> String {
         let choices: Vec<String> = choices.iter().map(|choice| format!("`{}`", text(choice))).collect();
         return choices.join(", ");
     }
+    // The limits of the type itself are left out.
+    let bound = |name: &str| {
+        field[name].as_f64().filter(|bound| !matches!(i32::try_from(*bound as i64), Ok(i32::MIN | i32::MAX)))
+    };
     match text(&field["type"]) {
-        "integer" => match (field["minimum"].as_f64(), field["maximum"].as_f64()) {
+        "integer" => match (bound("minimum"), bound("maximum")) {
             (Some(least), Some(most)) => format!("{least} to {most}"),
             (Some(least), None) => format!("{least} or more"),
             _ => "integer".to_owned(),

@@ -129,8 +129,8 @@ enum Origin {
 pub(super) const EMBEDDED: [&str; 7] =
     ["affinity", "topologySpreadConstraints", "tolerations", "resources", "clients", "monitoring", "traces"];
 
-/// Bounds lists and strings, drops formats that the API server does not support, and removes the descriptions of
-/// embedded Kubernetes types.
+/// Bounds lists, strings and integers, drops formats that the API server does not support, and removes the descriptions
+/// of embedded Kubernetes types.
 fn bound(schema: &mut Value, origin: Origin) {
     let Some(fields) = schema.as_object_mut() else { return };
     match fields.get("type").and_then(Value::as_str) {
@@ -139,6 +139,11 @@ fn bound(schema: &mut Value, origin: Origin) {
         }
         Some("string") if !fields.contains_key("enum") && !fields.contains_key("format") => {
             fields.entry("maxLength").or_insert_with(|| json!(MAX_LENGTH));
+        }
+        // The API server does not enforce this format, and the operator cannot read an object with a larger number.
+        Some("integer") if fields.get("format") == Some(&json!("int32")) => {
+            fields.entry("minimum").or_insert_with(|| json!(i32::MIN));
+            fields.entry("maximum").or_insert_with(|| json!(i32::MAX));
         }
         Some("object") if fields.contains_key("additionalProperties") => {
             fields.entry("maxProperties").or_insert_with(|| json!(MAX_ITEMS));

@@ -42,6 +42,9 @@ fn everything_is_bounded_and_nothing_is_unsigned_or_floating() {
                 assert!(type_ != "array" || schema["maxItems"].is_u64(), "{path} has no maxItems");
                 let bounded = schema["maxLength"].is_u64() || !schema["enum"].is_null() || !format.is_empty();
                 assert!(type_ != "string" || bounded, "{path} has no maxLength");
+                let fits =
+                    |bound: &str| schema[bound].as_f64().is_some_and(|bound| i32::try_from(bound as i64).is_ok());
+                assert!(format != "int32" || (fits("minimum") && fits("maximum")), "{path} can overflow");
                 assert_ne!(schema["x-kubernetes-preserve-unknown-fields"], json!(true), "{path} takes unknown fields");
             });
         }

@@ -121,6 +121,8 @@ spec:
                               type: object
                             weight:
                               format: int32
+                              maximum: 2147483647.0
+                              minimum: -2147483648.0
                               type: integer
                           required:
                           - preference
@@ -275,6 +277,8 @@ spec:
                               type: object
                             weight:
                               format: int32
+                              maximum: 2147483647.0
+                              minimum: -2147483648.0
                               type: integer
                           required:
                           - podAffinityTerm
@@ -465,6 +469,8 @@ spec:
                               type: object
                             weight:
                               format: int32
+                              maximum: 2147483647.0
+                              minimum: -2147483648.0
                               type: integer
                           required:
                           - podAffinityTerm
@@ -743,6 +749,7 @@ spec:
               protocolVersionLimit:
                 description: Highest protocol version that the nodes vote to activate. Set it to the chain's current version before you change the image, to keep a rollback possible, and remove it to complete the upgrade. It never lowers the chain's version.
                 format: int32
+                maximum: 2147483647.0
                 minimum: 1.0
                 type: integer
               reconciliation:
@@ -983,9 +990,13 @@ spec:
                       type: array
                     maxSkew:
                       format: int32
+                      maximum: 2147483647.0
+                      minimum: -2147483648.0
                       type: integer
                     minDomains:
                       format: int32
+                      maximum: 2147483647.0
+                      minimum: -2147483648.0
                       type: integer
                     nodeAffinityPolicy:
                       maxLength: 1024
@@ -1155,6 +1166,8 @@ spec:
               peers:
                 description: Number of connected peers.
                 format: int32
+                maximum: 2147483647.0
+                minimum: -2147483648.0
                 type: integer
               power:
                 description: Voting power as a decimal string; "0" for a full node.
@@ -1182,6 +1195,8 @@ spec:
                   attempt:
                     description: Attempt number, counted since the node was last healthy.
                     format: int32
+                    maximum: 2147483647.0
+                    minimum: -2147483648.0
                     type: integer
                   cause:
                     description: The fault that caused the repair.

@@ -101,6 +101,8 @@ spec:
                               type: object
                             weight:
                               format: int32
+                              maximum: 2147483647.0
+                              minimum: -2147483648.0
                               type: integer
                           required:
                           - preference
@@ -255,6 +257,8 @@ spec:
                               type: object
                             weight:
                               format: int32
+                              maximum: 2147483647.0
+                              minimum: -2147483648.0
                               type: integer
                           required:
                           - podAffinityTerm
@@ -445,6 +449,8 @@ spec:
                               type: object
                             weight:
                               format: int32
+                              maximum: 2147483647.0
+                              minimum: -2147483648.0
                               type: integer
                           required:
                           - podAffinityTerm
@@ -594,6 +600,8 @@ spec:
                 default: 300
                 description: Time in seconds for which a host (Kubernetes node) must be unreachable, according to Kubernetes and with no response from the node, before the node is replaced. The replacement runs on another host with a new name and an empty volume. The old node is deleted and terminates when its host returns; its volume is kept. At most `maxUnavailable` replacements are starting at a time. The same time applies to a pod that cannot be scheduled with its volume.
                 format: int32
+                maximum: 2147483647.0
+                minimum: -2147483648.0
                 type: integer
                 x-kubernetes-validations:
                 - message: a shorter grace period would treat brief outages as a lost host; set spec.hostGraceSeconds to 10 or more
@@ -668,6 +676,8 @@ spec:
                 default: 1
                 description: Maximum number of nodes that may be out of sync during a rolling update. A node that has never been in sync with its current revision counts, so a broken revision reaches at most this many nodes. The same limit applies when hosts are drained.
                 format: int32
+                maximum: 2147483647.0
+                minimum: -2147483648.0
                 type: integer
                 x-kubernetes-validations:
                 - message: a rolling update takes at least one node out of sync; set spec.maxUnavailable to 1 or more
@@ -743,6 +753,7 @@ spec:
               protocolVersionLimit:
                 description: Highest protocol version that the nodes vote to activate. Set it to the chain's current version before you change the image, to keep a rollback possible, and remove it to complete the upgrade. It never lowers the chain's version.
                 format: int32
+                maximum: 2147483647.0
                 minimum: 1.0
                 type: integer
               reconciliation:
@@ -756,6 +767,8 @@ spec:
                 default: 1
                 description: Number of nodes, named `<pool>-<ordinal>`. Scaling down removes the highest ordinal first. The volume of a removed node is kept, even if the pool is deleted, and is reused by the next node with that name.
                 format: int32
+                maximum: 2147483647.0
+                minimum: -2147483648.0
                 type: integer
                 x-kubernetes-validations:
                 - message: the number of nodes cannot be negative; set spec.replicas to 0 or more
@@ -986,9 +999,13 @@ spec:
                       type: array
                     maxSkew:
                       format: int32
+                      maximum: 2147483647.0
+                      minimum: -2147483648.0
                       type: integer
                     minDomains:
                       format: int32
+                      maximum: 2147483647.0
+                      minimum: -2147483648.0
                       type: integer
                     nodeAffinityPolicy:
                       maxLength: 1024
@@ -1131,11 +1148,15 @@ spec:
                 default: 0
                 description: Number of nodes that report being in sync.
                 format: int32
+                maximum: 2147483647.0
+                minimum: -2147483648.0
                 type: integer
               replicas:
                 default: 0
                 description: Number of existing nodes.
                 format: int32
+                maximum: 2147483647.0
+                minimum: -2147483648.0
                 type: integer
               revision:
                 description: Desired revision of the node template.
@@ -1149,6 +1170,8 @@ spec:
                 default: 0
                 description: Number of nodes whose pods match the current spec.
                 format: int32
+                maximum: 2147483647.0
+                minimum: -2147483648.0
                 type: integer
               waits:
                 description: What the operator is waiting for, and since when.
