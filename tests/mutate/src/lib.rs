@@ -17,9 +17,11 @@
 
 mod canary;
 mod chain;
+mod objects;
 mod run;
 mod schema;
 mod state;
+mod validity;
 mod values;
 mod verdict;
 
@@ -35,6 +37,7 @@ use serde_json::{Value, json};
 
 use chain::{Catalog, EDITS};
 use run::{Record, Verbosity};
+pub use validity::rejected_valid_values;
 
 /// Returns the number of chains needed for this many transitions. Restoring the initial spec counts as one transition.
 pub fn chains_for(transitions: u64) -> u64 {

@@ -6,7 +6,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bizra_operator::api::{BizraNode, GROUP, Network, NodePool, VERSION, Validator};
 use bizra_test_kubernetes::{
     kubelet::{AbortOnDrop, Kubelet},
     scenario::Scenario,
@@ -15,7 +14,7 @@ use bizra_test_support::random::Random;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{
     Api,
-    api::{ApiResource, DeleteParams, DynamicObject, PostParams},
+    api::{DeleteParams, DynamicObject, PostParams},
     core::Status,
 };
 use serde_json::{Value, json};
@@ -23,9 +22,10 @@ use serde_json::{Value, json};
 use crate::{
     canary::Canary,
     chain::{Catalog, Chain, Edit, InitialSpec, Kind},
+    objects::{api, name_of, object},
     state::{State, capture, differences, ignore_irreversible},
     values::{Category, full, minimal, write},
-    verdict::{Ending, ReportedStatus, fault_of, reported_status},
+    verdict::{Ending, ReportedStatus, check_rejection, reported_status},
 };
 
 /// How long a changing intermediate status is followed before it counts as the result of an edit.
@@ -114,21 +114,11 @@ impl Runner<'_> {
     }
 
     fn api(&self, kind: &str) -> Api<DynamicObject> {
-        let resource = match kind {
-            "Network" => ApiResource::erase::<Network>(&()),
-            "NodePool" => ApiResource::erase::<NodePool>(&()),
-            "Validator" => ApiResource::erase::<Validator>(&()),
-            _ => ApiResource::erase::<BizraNode>(&()),
-        };
-        Api::namespaced_with(self.scenario.admin.clone(), &self.scenario.namespace, &resource)
+        api(&self.scenario, kind)
     }
 
     async fn create(&self, kind: &str, spec: Value) -> Result<(), String> {
-        let object = json!({
-            "apiVersion": format!("{GROUP}/{VERSION}"), "kind": kind, "metadata": {"name": name_of(kind)}, "spec": spec,
-        });
-        let object: DynamicObject = serde_json::from_value(object).map_err(|error| error.to_string())?;
-        let created = self.api(kind).create(&PostParams::default(), &object).await;
+        let created = self.api(kind).create(&PostParams::default(), &object(kind, &spec)).await;
         created.map(drop).map_err(|error| format!("{kind} was rejected: {error}"))
     }
 
@@ -212,13 +202,7 @@ impl Runner<'_> {
         write(&mut wanted, &self.kind.spec, leaf, edit.candidate.value.as_ref());
         match self.replace(wanted).await? {
             Err(refusal) => {
-                if let Some(fault) = fault_of(&refusal, leaf) {
-                    return Err(fault);
-                }
-                if edit.candidate.sort == Category::Sound && leaf.rules.is_empty() {
-                    return Err(format!("a valid value was rejected: {}", refusal.message));
-                }
-                Ok((Ending::Refused, current.clone()))
+                check_rejection(&refusal, leaf, edit.candidate.sort).map(|()| (Ending::Refused, current.clone()))
             }
             Ok(spec) => {
                 let (settled, disturbed) = tokio::join!(self.settle(&self.kind.name), canary.disturb());
@@ -349,15 +333,6 @@ impl Runner<'_> {
             }
             tokio::time::sleep(POLL_INTERVAL * 3).await;
         }
-    }
-}
-
-fn name_of(kind: &str) -> &'static str {
-    match kind {
-        "Network" => "demo",
-        "NodePool" => "readers",
-        "Validator" => "fifth",
-        _ => "reader",
     }
 }
 

@@ -124,9 +124,9 @@ fn walk(kind: &str, schema: &Value, path: &mut Vec<Step>, above: &[String], foun
     };
     let rules: Vec<String> = above.iter().cloned().chain(own).collect();
     let limit = |key: &str, sign: &str| {
+        let of_rule = rules.iter().find_map(|rule| rule.strip_prefix(&format!("self {sign} "))?.parse().ok());
         // The generated schemas write their bounds as floating-point numbers.
-        let of_schema = schema[key].as_f64().map(|bound| bound as i64);
-        of_schema.or_else(|| rules.iter().find_map(|rule| rule.strip_prefix(&format!("self {sign} "))?.parse().ok()))
+        of_rule.or_else(|| schema[key].as_f64().map(|bound| bound as i64))
     };
     let (least, most) = match shape {
         Shape::Map => ("minProperties", "maxProperties"),

@@ -103,11 +103,13 @@ pub(crate) fn differences(fresh: &State, now: &State) -> Vec<String> {
 /// Removes the changes that are irreversible by design from the comparison:
 ///
 /// 1. An expanded volume keeps its size, and so does its storage request.
-/// 2. The volume of a removed node is retained for the next node of that name. This applies to pools and to networks
-///    that had more validators.
+/// 2. The volume of a removed node is retained for the next node of that name. This applies to pools, and to networks
+///    that had more validators or a backup.
 pub(crate) fn ignore_irreversible(fresh: &mut State, now: &mut State) {
     let is_numbered = |name: &String| {
-        ["readers-", "demo-v"].iter().any(|prefix| name.starts_with(&format!("PersistentVolumeClaim {prefix}")))
+        ["readers-", "demo-v", "demo-backup-"]
+            .iter()
+            .any(|prefix| name.starts_with(&format!("PersistentVolumeClaim {prefix}")))
     };
     let left = |name: &String| is_numbered(name) && !fresh.contains_key(name);
     let left: Vec<String> = now.keys().filter(|name| left(name)).cloned().collect();

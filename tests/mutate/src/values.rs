@@ -251,11 +251,19 @@ pub(crate) fn valid(path: &[Step], schema: &Value) -> Value {
         "allowQuorumLossFor" => "0123456789abcdef",
         // The API server creates this class itself, and rejects pods whose class does not exist.
         "priorityClassName" => "system-cluster-critical",
-        "address" => "00000000000000000000000000000000000000000000000000000000000000aa",
+        "address" | "owner" | "genesisHash" => "00000000000000000000000000000000000000000000000000000000000000aa",
         "balance" | "stake" => "1000",
-        "cidr" | "ingressCIDRs" | "egressCIDRs" | "proxyCIDRs" => "10.0.0.0/8",
+        "cidr" | "allowedCIDRs" | "ingressCIDRs" | "egressCIDRs" | "proxyCIDRs" | "loadBalancerSourceRanges" => {
+            "10.0.0.0/8"
+        }
+        "advertiseAddress" | "bootstrapServers" | "redisAddress" | "seeds" => "service.invalid:4000",
+        "allowedOrigins" | "jwksUri" | "tracesEndpoint" => "https://service.invalid:4000",
+        "url" => "s3://bucket/chain",
+        "tracesCa" => "-----BEGIN CERTIFICATE-----",
         "except" => "10.1.0.0/16",
         "topologyKey" => "topology.kubernetes.io/zone",
+        "whenUnsatisfiable" => "DoNotSchedule",
+        "nodeAffinityPolicy" | "nodeTaintsPolicy" => "Honor",
         "effect" => "NoExecute",
         "operator" if within("tolerations") => "Equal",
         "operator" => "In",
@@ -267,18 +275,20 @@ pub(crate) fn valid(path: &[Step], schema: &Value) -> Value {
         "name" if within("imagePullSecrets") => "registry",
         "name" if within("nodeRef") => "reader",
         "secretName" => "owner",
-        "fee" | "minimumFee" => "1",
+        "fee" | "minimumFee" | "entryPrice" => "1",
         _ => "value",
     };
     match schema["type"].as_str() {
         Some("integer") => match name {
             "tolerationSeconds" | "updateDeadlineSeconds" | "hostGraceSeconds" => json!(60),
+            // The Validators wait for a chain, and would become `Stalled` during the run.
+            "progressDeadlineSeconds" => json!(3_600),
             "authorityLifetimeSeconds" => json!(157_680_000),
             "nodeLifetimeSeconds" => json!(2_592_000),
             "replicas" => json!(2),
             "validators" => json!(4),
             _ => {
-                let above = schema["minimum"].as_f64().map_or(1, |least| least as i64 + 1);
+                let above = schema["minimum"].as_f64().map_or(1, |least| (least as i64).max(0) + 1);
                 let unit = schema["multipleOf"].as_f64().map_or(1, |unit| unit as i64);
                 json!((above + unit - 1) / unit * unit)
             }
@@ -307,11 +317,15 @@ pub(crate) fn valid(path: &[Step], schema: &Value) -> Value {
 pub(crate) fn minimal(path: &[Step], schema: &Value) -> Value {
     let Some(properties) = schema["properties"].as_object() else { return valid(path, schema) };
     let required = |name: &str| schema["required"].as_array().is_some_and(|all| all.iter().any(|one| one == name));
-    // An empty network policy peer is invalid, and so is an empty toleration.
+    // A network policy peer, a toleration, a bucket and a retention each need one of several optional fields.
     let besides: &[&str] = if properties.contains_key("ipBlock") {
         &["podSelector"]
     } else if properties.contains_key("tolerationSeconds") {
         &["key", "operator", "value", "effect"]
+    } else if properties.contains_key("url") {
+        &["secret"]
+    } else if properties.contains_key("fit") {
+        &["blocks"]
     } else {
         &["values", "matchLabels", "labelSelector"]
     };
@@ -319,8 +333,34 @@ pub(crate) fn minimal(path: &[Step], schema: &Value) -> Value {
 }
 
 /// Fields omitted from the full spec, because other fields or rules exclude them or make them useless.
-const OMITTED: [&str; 7] =
-    ["digest", "claims", "ipBlock", "mismatchLabelKeys", "className", "matchExpressions", "acknowledgedJailings"];
+const OMITTED: [&str; 12] = [
+    "digest",
+    "claims",
+    "ipBlock",
+    "mismatchLabelKeys",
+    "className",
+    "matchExpressions",
+    "acknowledgedJailings",
+    "archive",
+    "fit",
+    "externalTrafficPolicy",
+    "loadBalancerClass",
+    "loadBalancerSourceRanges",
+];
+/// Fields omitted from the full spec, because it would not become ready without a bucket, a running Deployment, a pool,
+/// other members or a vote. Edits still add them.
+const UNSERVED: [&str; 10] = [
+    "backup",
+    "restore",
+    "gateway",
+    "projections",
+    "canary",
+    "peering",
+    "external",
+    "genesisHash",
+    "restarts",
+    "capacity",
+];
 
 /// Returns a spec with all fields that can be set together.
 pub(crate) fn full(path: &[Step], schema: &Value) -> Value {
@@ -334,7 +374,7 @@ pub(crate) fn full(path: &[Step], schema: &Value) -> Value {
         let ordered = schema["enum"].is_array() && schema.get("default").is_some();
         return if ordered { schema["default"].clone() } else { valid(path, schema) };
     };
-    build(path, properties, &|name| !OMITTED.contains(&name), &full)
+    build(path, properties, &|name| !OMITTED.contains(&name) && !UNSERVED.contains(&name), &full)
 }
 
 fn build(

@@ -3,7 +3,7 @@
 use kube::core::Status;
 use serde_json::Value;
 
-use crate::schema::Leaf;
+use crate::{schema::Leaf, values::Category};
 
 /// The outcome of an edit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,9 +91,20 @@ pub(crate) fn reported_status(object: &Value) -> ReportedStatus {
     }
 }
 
+/// Checks the rejection of a value of this category. Only a validation rule may reject a valid value.
+pub(crate) fn check_rejection(refusal: &Status, leaf: &Leaf, sort: Category) -> Result<(), String> {
+    match fault_of(refusal, leaf) {
+        Some(fault) => Err(fault),
+        None if sort == Category::Sound && leaf.rules.is_empty() => {
+            Err(format!("a valid value was rejected: {}", refusal.message))
+        }
+        None => Ok(()),
+    }
+}
+
 /// Describes what is wrong with a rejection, if anything. It must give a reason and name the field or one of its
 /// parents.
-pub(crate) fn fault_of(refusal: &Status, leaf: &Leaf) -> Option<String> {
+fn fault_of(refusal: &Status, leaf: &Leaf) -> Option<String> {
     if !matches!(refusal.code, 400 | 422) {
         return Some(format!("rejected with code {}: {}", refusal.code, refusal.message));
     }

@@ -2,7 +2,13 @@
 
 use std::time::Duration;
 
-use bizra_mutate_crs::mutate;
+use bizra_mutate_crs::{mutate, rejected_valid_values};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_api_server_accepts_the_valid_value_of_every_field() {
+    let faults = rejected_valid_values().await;
+    assert!(faults.is_empty(), "{}", faults.join("\n"));
+}
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "waits for quiet periods; make test-all runs it"]
