@@ -170,6 +170,9 @@ async fn install(own: &Cluster, folder: &Path) -> Vec<Process> {
                 &of_controller,
                 "--app-resync",
                 "10",
+                // By default, each comparison is delayed by up to a minute, which looks like a hang.
+                "--app-resync-jitter",
+                "0",
             ],
         ),
     ]
