@@ -102,7 +102,7 @@ fn kind_of(field: &Value) -> String {
         let choices: Vec<String> = choices.iter().map(|choice| format!("`{}`", text(choice))).collect();
         return choices.join(", ");
     }
-    // The limits of the type itself are left out.
+    // The limits of the type itself are omitted.
     let bound = |name: &str| {
         field[name].as_f64().filter(|bound| !matches!(i32::try_from(*bound as i64), Ok(i32::MIN | i32::MAX)))
     };
