@@ -232,10 +232,8 @@ impl Dialer {
             self.handle.metrics().peer_refused(reason);
         })?;
         // Without a receiver the node is stopping.
-        if let Ok(place) = self.events.reserve().await
-            && self.peer.set_key(public_key)
-        {
-            place.send(NetworkEvent::Proven(self.peer.id, public_key));
+        if let Ok(place) = self.events.reserve().await {
+            self.peer.set_key(public_key, place);
         }
         Ok(Open { client, hello })
     }

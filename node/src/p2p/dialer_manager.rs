@@ -85,19 +85,19 @@ impl DialerManager {
             }
         }
         self.budgets.prune(&self.metrics);
-        let mut events = Vec::new();
+        let mut holders = Vec::new();
         for peer in &changes.removed {
-            events.push(NetworkEvent::Removed(peer.id));
+            // Without a receiver the node is stopping.
+            let _ = self.events.send(NetworkEvent::Removed(peer.id)).await;
             // Consensus knows one holder of each key, which may have been the removed peer.
-            let holder = table.iter().find(|other| peer.is_remote && other.key() == peer.key());
-            events.extend(holder.and_then(|holder| Some(NetworkEvent::Proven(holder.id, holder.key()?))));
+            holders.extend(table.iter().find(|other| peer.is_remote && other.key() == peer.key()));
         }
         // A remote peer is its key: every connection has to prove it.
-        let remote = changes.added.iter().filter(|peer| peer.is_remote);
-        events.extend(remote.filter_map(|peer| Some(NetworkEvent::Proven(peer.id, peer.key()?))));
-        for event in events {
-            // Without a receiver the node is stopping.
-            let _ = self.events.send(event).await;
+        holders.extend(changes.added.iter().filter(|peer| peer.is_remote));
+        for holder in holders {
+            if let Ok(place) = self.events.reserve().await {
+                holder.report_key(place);
+            }
         }
         while self.dialers.try_join_next().is_some() {}
         for peer in changes.added {

@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use tokio::sync::mpsc::Permit;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tonic::Status;
 
-use super::PeerId;
 use super::budget::Budget;
 use super::listener::CONNECTIONS_PER_NAME_MAX;
 use super::queue::{Lane, Queue};
@@ -16,6 +16,7 @@ use super::relay_budget::RelayBudget;
 use super::resolver::Resolver;
 use super::serving::ServingBudget;
 use super::throttle::Throttle;
+use super::{Inbound, NetworkEvent, PeerId};
 
 /// Rate and burst size of the responses to one peer. A node that catches up needs a few times the chain's growth rate.
 /// An abusive peer cannot make this node read and send more than this.
@@ -68,6 +69,8 @@ pub(super) struct Peer {
     /// The budget of a remote peer's owner.
     serving: Mutex<Option<Arc<ServingBudget>>>,
     ban_state: Mutex<BanState>,
+    /// Consensus attributes a frame to the key that was last reported for its peer. Keys and frames are therefore
+    /// reported only while this lock is held.
     key: Mutex<Option<[u8; 32]>>,
 }
 
@@ -169,9 +172,35 @@ impl Peer {
         *lock(&self.key)
     }
 
-    /// Records a proven key. Returns true if it changed.
-    pub(super) fn set_key(&self, key: [u8; 32]) -> bool {
-        lock(&self.key).replace(key) != Some(key)
+    /// Records a proven key, and reports it if it changed.
+    pub(super) fn set_key(&self, key: [u8; 32], events: Permit<'_, NetworkEvent>) {
+        let mut current = lock(&self.key);
+        if current.replace(key) != Some(key) {
+            events.send(NetworkEvent::Proven(self.id, key));
+        }
+    }
+
+    /// Reports the current key, if there is one.
+    pub(super) fn report_key(&self, events: Permit<'_, NetworkEvent>) {
+        let current = lock(&self.key);
+        if let Some(key) = *current {
+            events.send(NetworkEvent::Proven(self.id, key));
+        }
+    }
+
+    /// Reports a frame from a connection that has proven `key`. Fails if that is no longer the peer's key.
+    pub(super) fn report_frame(
+        &self,
+        key: Option<[u8; 32]>,
+        frame: Inbound,
+        events: Permit<'_, NetworkEvent>,
+    ) -> Result<(), Status> {
+        let current = lock(&self.key);
+        if *current != key {
+            return Err(Status::aborted("another connection has proven a different consensus key for this node name"));
+        }
+        events.send(NetworkEvent::Frame(frame));
+        Ok(())
     }
 
     /// True if a request of this peer may be served, in which case the lookups are charged to its budget.

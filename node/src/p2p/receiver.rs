@@ -201,14 +201,12 @@ impl Receiver {
         });
         check_may_continue(&peer, *newest.borrow_and_update() == this_stream)?;
         let mut stopped = self.stopped.clone();
-        // Report the key before any frame of this stream, so that consensus knows the sender. Reserve the channel slot
-        // first, so that a recorded key is always reported, even if this stream is dropped here.
-        let place = self.events.reserve().await.map_err(|_| stopping())?;
-        if let Some(key) = key.filter(|key| peer.set_key(*key)) {
-            place.send(NetworkEvent::Proven(peer.id, key));
-        } else {
-            drop(place);
+        // Report the key before any frame of this stream, so that consensus knows the sender.
+        if let Some(key) = key {
+            peer.set_key(key, self.events.reserve().await.map_err(|_| stopping())?);
         }
+        // A remote peer has proven its key in the handshake, and that key never changes.
+        let proven = key.or_else(|| peer.key());
         loop {
             let frame = tokio::select! {
                 frame = frames.message() => frame,
@@ -237,8 +235,8 @@ impl Receiver {
                     tokio::time::sleep(wait.max(THROTTLE_PAUSE_MIN)).await;
                 }
                 let budget = Some(incoming.reserve(cost).await?);
-                let event = NetworkEvent::Frame(Inbound { from: peer.id, frame: payload, budget });
-                self.events.send(event).await.map_err(|_| stopping())
+                let place = self.events.reserve().await.map_err(|_| stopping())?;
+                peer.report_frame(proven, Inbound { from: peer.id, frame: payload, budget }, place)
             };
             tokio::select! {
                 delivered = deliver => delivered?,

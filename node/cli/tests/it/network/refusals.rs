@@ -14,6 +14,7 @@ use bizra_proto::v1::{Frame, SendResponse};
 use bizra_simplex::types::Digest;
 use bytes::Bytes;
 use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Certificate, Identity, Server, ServerTlsConfig};
 use tonic::{Code, Request, Response, Status, Streaming};
 
@@ -129,6 +130,27 @@ async fn a_consensus_key_proof_is_bound_to_its_connection() {
     let own = Statement { role: Role::Listener, signer: "alpha", other: "beta", ..statement };
     assert_eq!(listener.public_key, alpha.key.public_key());
     assert!(listener.shows(&own));
+}
+
+#[tokio::test]
+async fn a_stolen_certificate_does_not_gain_the_key_that_its_node_proves_on_another_connection() {
+    let world = World::new();
+    let (mut alpha, a) = alpha(&world).await;
+    let (mut thief, mut beta) = (world.caller("beta", a, "alpha").await, world.caller("beta", a, "alpha").await);
+    let (thief_key, beta_key) = (ConsensusKey::generate().unwrap(), ConsensusKey::generate().unwrap());
+    let (frames, stream) = mpsc::channel(2);
+    frames.send(honest(&thief, CONSENSUS_LANE, &thief_key, "beta", "alpha")).await.unwrap();
+    let ended = tokio::spawn(async move { thief.client.send(ReceiverStream::new(stream)).await });
+    assert!(matches!(alpha.next().await, NetworkEvent::Proven(_, key) if key == thief_key.public_key()));
+    beta.send(vec![honest(&beta, DATA_LANE, &beta_key, "beta", "alpha")]).await.unwrap();
+    assert!(matches!(alpha.next().await, NetworkEvent::Proven(_, key) if key == beta_key.public_key()));
+
+    frames.send(frame("forged")).await.unwrap();
+    drop(frames);
+    let ended = ended.await.unwrap();
+    beta.send(vec![honest(&beta, DATA_LANE, &beta_key, "beta", "alpha"), frame("genuine")]).await.unwrap();
+    assert_eq!(alpha.next_frame().await, "genuine");
+    assert_eq!(ended.unwrap_err().code(), Code::Aborted);
 }
 
 #[tokio::test]
