@@ -99,13 +99,11 @@ impl RawDatabase {
         Ok(self.db.get_cf(self.family("blocks")?, b"z")?.map_or(0, |value| number(value.get(1..9))))
     }
 
-    /// Whether the next start will execute the block at this height: the block is stored, its effects are not, and no
-    /// checkpoint lies between the executed height and the block.
+    /// Whether the next start will execute the block at this height: the block is stored, and may have been executed
+    /// without its effects being written.
     pub(crate) fn awaits_execution(&self, height: u64) -> Result<bool, ReadError> {
         let executed = self.db.get_cf(self.family("ledger")?, b"state")?.map_or(0, |value| number(value.get(33..41)));
-        Ok(executed < height
-            && executed / CHECKPOINT_BLOCKS == height / CHECKPOINT_BLOCKS
-            && self.block(height)?.is_some())
+        Ok(may_be_unsealed(executed, height) && self.block(height)?.is_some())
     }
 
     /// Height of a finalized block.
@@ -177,10 +175,28 @@ impl RawDatabase {
     }
 }
 
+/// The executor publishes receipts up to two checkpoints beyond the last one that is written (ADR 0084).
+fn may_be_unsealed(written: u64, height: u64) -> bool {
+    written < height && height <= (written / CHECKPOINT_BLOCKS + 2) * CHECKPOINT_BLOCKS
+}
+
 fn numbered(kind: u8, height: u64) -> Vec<u8> {
     [&[kind][..], &height.to_be_bytes()].concat()
 }
 
 fn number(bytes: Option<&[u8]>) -> u64 {
     bytes.unwrap_or_default().iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_oracle_allows_as_many_unsealed_blocks_as_the_driver() {
+        let allowed = |written| (0..1_000).filter(move |height| may_be_unsealed(written, *height));
+        let last = 128 + bizra_driver::UNSEALED_BLOCKS_MAX;
+        assert!(allowed(128).eq(129..=last));
+        assert!(allowed(135).eq(136..=last));
+    }
 }

@@ -26,11 +26,9 @@ pub(crate) struct Checked {
     /// Receipts whose blocks were on disk and waiting for a checkpoint. They must exist at the end, with the same
     /// height.
     pub(crate) receipts_deferred: u64,
-    /// Receipts that a validator had issued but that its disk lacked after a power cut. The network must restore each
-    /// of them with the same height.
+    /// Receipts that a validator had issued but could not reproduce from its own disk. Each is a finding.
     pub(crate) receipts_behind: u64,
-    /// Power cuts after which a validator's last announced block was not on its disk. The network must restore these
-    /// too.
+    /// Power cuts after which a validator's last announced block was not on its disk. The network must restore it.
     pub(crate) blocks_behind: u64,
 }
 
@@ -90,8 +88,8 @@ pub(crate) fn check_dead(
         match database.receipt(&receipt.id)? {
             Some(height) if height == receipt.height => {}
             None if database.awaits_execution(receipt.height)? => checked.receipts_deferred += 1,
-            None if death == Death::PowerCut => checked.receipts_behind += 1,
             other => {
+                checked.receipts_behind += 1;
                 let id = hex::encode(receipt.id);
                 campaign.found(format!("v{node}: {id} was final at height {}, now {other:?}", receipt.height));
             }
