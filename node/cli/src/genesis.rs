@@ -45,7 +45,8 @@ pub struct GenesisCommand {
     /// A funded account: its public key in hex and its balance. May be repeated.
     #[arg(long = "account", value_name = "ADDRESS:BALANCE")]
     pub accounts: Vec<String>,
-    /// Name of a validator and the account that owns it and may change it on chain. May be repeated.
+    /// Name of a validator and the account that owns it and may change it on chain. Defaults to the account of its
+    /// consensus key. May be repeated.
     #[arg(long = "owner", value_name = "NAME:ADDRESS")]
     pub owners: Vec<String>,
     /// The chain's periods.

@@ -132,7 +132,7 @@ pub struct GenesisValidator {
     /// Voting power, a positive decimal number.
     pub power: String,
     /// Account that may change this validator on chain, in lower-case hex. It defaults to the account of the consensus
-    /// key, which signs no transactions, so such a validator can be jailed but never rotated or deactivated.
+    /// key, so that key then also controls the validator and its stake.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
     /// Stake that the owner has reserved at height 0, as a decimal number of base units. The power from this stake is
