@@ -7,10 +7,11 @@ use bizra_operator::{
 };
 use bizra_proto::ceremony::GenesisFile;
 use bizra_test_kubernetes::{
-    cluster::OPERATOR_NAMESPACE,
+    cluster::{OPERATOR_NAMESPACE, cluster},
     kubelet::{Fault, Kubelet},
     scenario::{Scenario, eventually},
 };
+use bizra_test_support::{manual::code_block, named};
 use k8s_openapi::api::{
     apps::v1::Deployment,
     core::v1::{ConfigMap, PersistentVolumeClaim, Secret},
@@ -34,6 +35,34 @@ async fn create_node(scenario: &Scenario, name: &str, mut spec: Value) {
 async fn advice_of(scenario: &Scenario, node: &str, reason: &str) -> String {
     let node = scenario.wait_for_node(node, condition::STALLED, "True", reason).await;
     find(&node.status.unwrap().conditions, condition::STALLED).unwrap().message.clone()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_commands_of_the_manual_export_a_genesis_and_restore_it() {
+    let scenario = Scenario::new("advice-genesis").await;
+    let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
+    let _operator = scenario.operator();
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("kubeconfig"), cluster().kubeconfig("admin")).unwrap();
+    let path = format!("{}:{}", named("BIZRA_CLUSTER_BIN").display(), std::env::var("PATH").unwrap());
+    let run = |script: &str| {
+        let mut bash = std::process::Command::new("bash");
+        bash.args(["-euc", &script.replace("ledger", "demo")]).current_dir(&folder);
+        let output = bash.env("PATH", &path).env("KUBECONFIG", "kubeconfig").output().unwrap();
+        assert!(output.status.success(), "{script}{}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    };
+    scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
+    settles(&scenario).await;
+    run(&format!("kubectl config set-context --current --namespace {}", scenario.namespace));
+    let hash = run("kubectl get networks.bizra.io demo --output jsonpath={.status.genesisHash}");
+
+    run(&code_block("backup.md", "secrets.yaml"));
+    run("grep bizra-owners- secrets.yaml && kubectl delete configmap demo-genesis");
+    stalls(&scenario, "GenesisLost", "ConfigMap demo-genesis is missing; restore it").await;
+    let restored = run(&code_block("restore.md", "create configmap"));
+    assert_eq!(restored.split_once(' ').unwrap().0, hash);
+    settles(&scenario).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

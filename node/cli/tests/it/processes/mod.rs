@@ -33,6 +33,7 @@ mod released;
 mod repeats;
 mod retention;
 mod review;
+mod runbooks;
 mod shell;
 mod signers;
 mod standalone;

@@ -26,7 +26,7 @@ fn tip(devnet: &Devnet, node: usize) -> Option<(u64, String)> {
     Some((chain["finalizedHeight"].as_u64()?, chain["finalizedHash"].as_str()?.to_owned()))
 }
 
-fn hash_at(devnet: &Devnet, node: usize, height: u64) -> String {
+pub(super) fn hash_at(devnet: &Devnet, node: usize, height: u64) -> String {
     let block = devnet.json(node, &format!("/v1/blocks/{height}")).unwrap();
     block["hash"].as_str().expect("a hash").to_owned()
 }
@@ -36,7 +36,7 @@ fn read(path: &str) -> Value {
 }
 
 /// Moves a node's volume to `old-NAME` and replaces it with an empty one that has the same configuration.
-fn destroy(devnet: &Devnet, node: usize) {
+pub(super) fn destroy(devnet: &Devnet, node: usize) {
     let (name, old) = (format!("v{node}"), format!("old-v{node}"));
     fs::rename(devnet.path(&name), devnet.path(&old)).unwrap();
     fs::create_dir(devnet.path(&name)).unwrap();

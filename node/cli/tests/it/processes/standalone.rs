@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 
-use bizra_test_support::{HANG_TIMEOUT, wait_for_count};
+use bizra_test_support::{HANG_TIMEOUT, manual, wait_for_count};
 
 use super::peering::{FIFTH, blocks_continue, consortium, edit_peering, start};
 use crate::common::devnet::Devnet;
@@ -13,9 +13,7 @@ use crate::common::waiting::wait;
 
 /// Returns the page's first code block that contains `marker`.
 pub(super) fn code_block(marker: &str) -> String {
-    let page = fs::read_to_string("../../docs/standalone-validator.md").unwrap();
-    let block = page.split("```").skip(1).step_by(2).find(|block| block.contains(marker));
-    block.unwrap_or_else(|| panic!("the page has no code block with {marker:?}")).split_once('\n').unwrap().1.to_owned()
+    manual::code_block("standalone-validator.md", marker)
 }
 
 /// Replaces the page's directories and chain ID with those of the devnet.
