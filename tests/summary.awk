@@ -1,11 +1,14 @@
-# summary.awk: adds up the results of tests/run.sh, lists the skipped tests, and exits with 1 if the run failed.
+# summary.awk: adds up the results of tests/run.sh, lists the skipped tests and the first errors of each failed step, and
+# exits with 1 if the run failed.
 #
 # Each input line is the name, exit status and log file of a step. If `strict` is not empty, a skipped test fails the run
 # unless its reason names the make target that runs it.
 {
-    step = $1; status = $2; log_file = $3; ok = 0; bad = 0; counted = 0
+    step = $1; status = $2; log_file = $3; ok = 0; bad = 0; counted = 0; errors = ""; shown = 0
     while ((getline line < log_file) > 0) {
         split(line, word)
+        if (line ~ /^test .* FAILED$|^thread .* panicked at |^ *(FOUND|FALSE ALARM|FAILED|--- FAIL:|not ok|[Ee]rror:) / && shown++ < 5)
+            errors = errors step ": " substr(line, 1, 300) "\n"
         if (line ~ /^test result: /) {
             ok += word[4]; bad += word[6]; counted = 1
         } else if (line ~ /^(#|ℹ) pass [0-9]+$/) {
@@ -29,7 +32,7 @@
     if (ok + bad == 0 && counted) { print step ": no test ran"; bad = 1 }
     # Any other command counts as one test.
     if (ok + bad == 0) ok = 1
-    if (bad > 0) failed_steps = failed_steps " " step
+    if (bad > 0) { failed_steps = failed_steps " " step; causes = causes errors }
     passed += ok; failed += bad
 }
 END {
@@ -41,7 +44,8 @@ END {
         print (expected ? "skipped: " : "UNEXPECTED SKIP: ") test " (" reason[test] ")"
         if (!expected && strict != "") failed++
     }
-    if (failed_steps != "") print "failed steps:" failed_steps
+    # CI systems often show only the end of the output.
+    if (failed_steps != "") print causes "failed steps:" failed_steps
     printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped
     exit !(failed == 0 && passed > 0)
 }

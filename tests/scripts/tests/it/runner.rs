@@ -34,6 +34,14 @@ fn a_test_that_is_left_to_the_complete_suite_is_listed() {
 }
 
 #[test]
+fn the_summary_ends_with_the_errors_of_the_failed_steps() {
+    let machine = with_steps("step faults faults\nstep unit echo error: expected");
+    machine.install("faults", "echo 'FOUND a lost vote'; seq 100; exit 1").unwrap();
+    let result = machine.run("make test").unwrap();
+    assert!(result.output.contains("faults: FOUND a lost vote\nfailed steps: faults\n"), "{}", result.output);
+}
+
+#[test]
 fn an_unexpected_skip_fails_in_ci() {
     let machine = with_steps(&ignoring(""));
     let result = machine.run("make test").unwrap();
