@@ -5,6 +5,14 @@ use serde_json::Value;
 
 use crate::gateway::Edge;
 
+fn retries(edge: &Edge) -> u64 {
+    read_metric(edge, "envoy_cluster_upstream_rq_retry")
+}
+
+fn read_metric(edge: &Edge, name: &str) -> u64 {
+    edge.stack.metrics(0).count(name, &["\"read-http\""])
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unresponsive_node_is_ejected_after_five_failures_and_later_restored() {
     let edge = Edge::start(1, 100_000);
@@ -12,10 +20,9 @@ async fn an_unresponsive_node_is_ejected_after_five_failures_and_later_restored(
     let nodes = |user: &str| -> Vec<Value> {
         edge.stack.log(0).iter().filter(|line| line["user"] == user).map(|line| line["node"].clone()).collect()
     };
-    let metric = |name: &str| edge.stack.metrics(0).count(name, &["\"read-http\""]);
     // An attempt times out, or fails when the connection's keepalive does.
-    let timeouts = || metric("envoy_cluster_upstream_rq_retry");
-    let is_ejected = || metric("envoy_cluster_outlier_detection_ejections_active") > 0;
+    let timeouts = || retries(&edge);
+    let is_ejected = || read_metric(&edge, "envoy_cluster_outlier_detection_ejections_active") > 0;
     let hung = Value::from(edge.stack.full_node(0).to_string());
 
     // Find a user whose requests go to the first node. A single request may have been retried at the other node.
@@ -66,8 +73,7 @@ async fn an_unresponsive_node_is_ejected_after_five_failures_and_later_restored(
 #[ignore = "waits for 40 attempts to time out; make test-all runs it"]
 async fn the_requests_of_every_user_are_retried_on_the_other_node() {
     let edge = Edge::start(1, 100_000);
-    let retries = || edge.stack.metrics(0).count("envoy_cluster_upstream_rq_retry", &["\"read-http\""]);
-    for user in (0..).map(|number| format!("user-{number}")).take_while(|_| retries() < 40) {
+    for user in (0..).map(|number| format!("user-{number}")).take_while(|_| retries(&edge) < 40) {
         let mut client = edge.client(0, &user);
         edge.stack.suspend_node(0);
         let answer = client.get("/v1/chain").await;

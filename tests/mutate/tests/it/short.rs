@@ -5,7 +5,7 @@ use std::time::Duration;
 use bizra_mutate_crs::{mutate, rejected_valid_values};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_api_server_accepts_the_valid_value_of_every_field() {
+async fn the_api_server_accepts_the_valid_value_of_every_field_without_a_validation_rule() {
     let faults = rejected_valid_values().await;
     assert!(faults.is_empty(), "{}", faults.join("\n"));
 }
