@@ -7,6 +7,10 @@ use serde::Serialize;
 
 use super::termination::CliError;
 
+/// If this environment variable is `true`, a text result becomes a log record. A container's log merges both output
+/// streams, and collectors parse each line as JSON.
+const LOG_RESULT_VARIABLE: &str = "BIZRA_LOG_RESULT";
+
 /// Output format of a command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {
@@ -29,6 +33,10 @@ impl OutputArgs {
     /// Prints `document` as JSON, or the text made from it, with a newline.
     pub fn print<T: Serialize>(self, document: &T, text: impl FnOnce(&T) -> String) -> Result<(), CliError> {
         match self.output {
+            OutputFormat::Text if std::env::var_os(LOG_RESULT_VARIABLE).is_some_and(|value| value == "true") => {
+                tracing::info!("{}", text(document));
+                Ok(())
+            }
             OutputFormat::Text => line(text(document)),
             OutputFormat::Json => json(document),
         }

@@ -313,6 +313,14 @@ fn probe_startup_every_second(spec: &mut PodSpec) {
     }
 }
 
+/// Derives an init container from `base`. Its command logs its result, so that the pod's log stays JSON.
+fn logging_command(base: &Container, name: &str, arguments: &[&str]) -> Container {
+    let args = Some(arguments.iter().map(|&argument| argument.to_owned()).collect());
+    let mut container = Container { name: name.to_owned(), args, ..base.clone() };
+    container.env.get_or_insert_default().push(variable(("BIZRA_LOG_RESULT", "true".to_owned())));
+    container
+}
+
 /// Adds the reset container after the key container and before anything opens the database.
 fn add_reset(spec: &mut PodSpec, repair: &PodRepair<'_>) {
     let condition: &[&str] = match repair.database {
@@ -323,11 +331,7 @@ fn add_reset(spec: &mut PodSpec, repair: &PodRepair<'_>) {
     let arguments = ["reset-database", "--data-dir", DATA_DIR, "--order", repair.replaces];
     let Some(init) = &mut spec.init_containers else { return };
     let Some(at) = init.iter().position(|container| container.name == KEY_CONTAINER) else { return };
-    let mut reset = Container {
-        name: RESET_CONTAINER.to_owned(),
-        args: Some(arguments.iter().chain(condition).map(|&argument| argument.to_owned()).collect()),
-        ..init[at].clone()
-    };
+    let mut reset = logging_command(&init[at], RESET_CONTAINER, &[&arguments, condition].concat());
     // An environment variable, because older nodes reject unknown flags.
     let keep = repair.keeps_history.then(|| variable(("BIZRA_RESET_KEEP", "true".to_owned())));
     reset.env.get_or_insert_default().extend(keep);
@@ -342,9 +346,9 @@ fn add_restarts(spec: &mut PodSpec, documents: &[String]) {
             (format!("{RESTARTS_DIR}/{number}"), format!("{CONFIG_DIR}/{}", super::config_map::FILE));
         let init = spec.init_containers.get_or_insert_default();
         let Some(genesis) = init.iter().find(|container| container.name == GENESIS_CONTAINER) else { return };
-        let mut apply = Container { name: name.clone(), ..genesis.clone() };
         let file = format!("{directory}/restart.json");
-        apply.args = Some(["recover", "apply", "--document", &file, "--config", &config].map(str::to_owned).into());
+        let mut apply =
+            logging_command(genesis, &name, &["recover", "apply", "--document", &file, "--config", &config]);
         apply
             .volume_mounts
             .get_or_insert_default()

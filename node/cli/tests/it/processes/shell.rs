@@ -65,3 +65,15 @@ fn a_key_report_redirected_as_utf16_can_be_used_in_a_genesis() {
     let document: serde_json::Value = serde_json::from_str(&run(&arguments).unwrap()).unwrap();
     assert_eq!(document["file"], genesis.as_str());
 }
+
+#[test]
+fn an_init_container_logs_its_result_as_json_and_a_shell_gets_text() {
+    let devnet = Devnet::make(1, &[]);
+    let reset = ["reset-database", "--data-dir", &devnet.path("v0"), "--order", "first"];
+    let output = command(&reset).env("BIZRA_LOG", "info").env("BIZRA_LOG_RESULT", "true").output().unwrap();
+    assert!(output.status.success() && output.stdout.is_empty(), "{output:?}");
+    let log = String::from_utf8(output.stderr).unwrap();
+    let record: serde_json::Value = serde_json::from_str(log.lines().last().unwrap()).unwrap();
+    assert!(record["message"].as_str().unwrap().contains("`signer/` is untouched"), "{record}");
+    assert!(run(&reset).unwrap().starts_with("a reset with this --order has already run"));
+}
