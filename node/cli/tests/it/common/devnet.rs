@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::process::Command;
 
 use bizra_node::configuration::{Configuration, LoadedGenesis};
+use bizra_node::storage::Space;
 use bizra_test_support::devnet::{self, Launcher, Service};
 use bizra_test_support::{HANG_TIMEOUT, Metrics, http, wait_for_count};
 
@@ -207,4 +208,15 @@ impl Devnet {
         });
         command
     }
+}
+
+/// Returns a temporary directory in which nodes keep blocks for a backup or a peer's snapshot download. They do so only
+/// while a fifth of the volume is free.
+pub(crate) fn folder_with_free_space() -> tempfile::TempDir {
+    let is_empty_enough = |space: Space| space.free_bytes > (space.total_bytes / 4).max(2 << 30);
+    let parent = [std::env::temp_dir(), "/dev/shm".into()]
+        .into_iter()
+        .find(|parent| Space::of(parent).is_ok_and(is_empty_enough))
+        .expect("nodes keep no blocks for others on a nearly full volume; set TMPDIR to an emptier file system");
+    tempfile::tempdir_in(parent).unwrap()
 }

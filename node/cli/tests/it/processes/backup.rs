@@ -6,14 +6,13 @@ use std::process::Command;
 
 use bizra_node::consensus::{RecordFile, binding};
 use bizra_node::identity::SignerFolder;
-use bizra_node::storage::Space;
 use bizra_simplex::types::{Digest, Epoch, View};
 use bizra_test_support::random::Random;
 use bizra_test_support::s3::{BUCKET, S3};
 use bizra_test_support::{wait, wait_for_count};
 use serde_json::Value;
 
-use crate::common::devnet::Devnet;
+use crate::common::devnet::{Devnet, folder_with_free_space};
 use crate::common::operator::certify;
 use crate::common::process::{self, Process, command, run};
 
@@ -267,13 +266,8 @@ fn two_writers_that_are_killed_200_times_leave_no_gap() {
 #[ignore = "needs SeaweedFS; make test-all runs it"]
 fn the_backup_has_no_gap_after_wrong_credentials_and_outages_of_the_bucket_and_of_its_node() {
     let blocks = std::env::var("BIZRA_OUTAGE_BLOCKS").map_or(600, |blocks| blocks.parse().unwrap());
-    let is_empty_enough = |space: Space| space.free_bytes > (space.total_bytes / 4).max(2 << 30);
-    let parent = [std::env::temp_dir(), "/dev/shm".into()]
-        .into_iter()
-        .find(|parent| Space::of(parent).is_ok_and(is_empty_enough))
-        .expect("nodes keep no blocks for a backup on a nearly full volume; set TMPDIR to an emptier file system");
     let arguments = ["--full-nodes", "1", "--accounts", "50", "--epoch-blocks", "32"];
-    let mut devnet = Devnet::in_folder(tempfile::tempdir_in(parent).unwrap(), 4, &arguments);
+    let mut devnet = Devnet::in_folder(folder_with_free_space(), 4, &arguments);
     for (node, name) in NODES.into_iter().enumerate() {
         let mut configuration = devnet.configuration(node);
         (configuration.retention.archive, configuration.retention.blocks) = (false, 256);

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::peering::{consortium, edit, edit_peering, start};
-use crate::common::devnet::Devnet;
+use crate::common::devnet::{Devnet, folder_with_free_space};
 use crate::common::process::Process;
 
 const MEMBER: usize = 3;
@@ -125,7 +125,8 @@ fn a_member_catches_up_within_three_times_the_outage_and_receives_few_duplicates
 #[test]
 #[ignore = "takes two minutes under load; make test-all runs it"]
 fn a_snapshot_download_outlasts_several_epochs() {
-    let mut devnet = Devnet::with_full_nodes_and(1, 1, &["--accounts", "200000", "--epoch-blocks", "32"]);
+    let arguments = ["--full-nodes", "1", "--accounts", "200000", "--epoch-blocks", "32"];
+    let mut devnet = Devnet::in_folder(folder_with_free_space(), 1, &arguments);
     edit(&devnet, 0, |file| {
         (file.retention.archive, file.retention.blocks, file.sync.serve_bytes_per_second) = (false, 1, 256 << 10);
     });
@@ -134,7 +135,9 @@ fn a_snapshot_download_outlasts_several_epochs() {
     devnet.run(0);
     devnet.wait_ready(0);
     let _load = Process::quiet(&mut devnet.load(1, &["--rate", "20", "--duration", "600", "--accounts", "20"]));
-    let began = devnet.wait_height(0, 200);
+    // While the peer has block 1, the new node may catch up without a snapshot.
+    let began = devnet.wait_height(0, 300);
+    wait_for_count("the pruning", 2, || devnet.count(0, "bizra_oldest_height"));
     devnet.run(1);
     let logged = |message| devnet.log(1).matches(message).count() as u64;
     wait_for_count("the chunks", 9, || Some(logged("chunk stored")));
