@@ -81,6 +81,7 @@ impl Devnet {
     /// Runs the command.
     pub async fn run(self) -> Result<(), CliError> {
         let mut signals = StopSignals::listen().map_err(CliError::failed)?;
+        let _lock = Layout::lock(&self.dir)?;
         // Only a new devnet needs the accounts. An existing one has them in its genesis.
         let accounts =
             if Layout::is_new(&self.dir) { children::load_accounts(self.accounts).await? } else { Vec::new() };

@@ -96,8 +96,13 @@ impl Launcher {
     /// Starts the devnet and waits until every node is ready.
     pub fn start(self) -> Devnet {
         let (command, mut devnet) = self.finish();
-        devnet.supervisor = Some(Process::start(&command, &devnet.scratch().join("devnet.log")));
-        devnet.wait_ready(devnet.nodes());
+        let log = devnet.scratch().join("devnet.log");
+        let supervisor = devnet.supervisor.insert(Process::start(&command, &log));
+        // A probe could reach another devnet that has taken the ports.
+        wait("the devnet to be ready", || {
+            assert!(!supervisor.has_ended(), "the devnet has exited");
+            std::fs::read_to_string(&log).ok()?.contains("validators are ready").then_some(())
+        });
         devnet
     }
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 use std::fs::{self, OpenOptions};
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -43,6 +43,7 @@ struct Node {
 impl Nodes {
     /// Starts all nodes.
     pub(super) fn start(layout: &Layout) -> Result<Self, CliError> {
+        layout.nodes.iter().try_for_each(check_ports)?;
         layout.nodes.iter().map(Node::start).collect::<Result<_, _>>().map(Self)
     }
 
@@ -154,6 +155,19 @@ impl Node {
         );
         Err(CliError::Failed(format!("{} exited unexpectedly with {status}; {reason}", self.name)))
     }
+}
+
+/// Fails if one of a node's ports is taken. The node would fail too, but until then the nodes of another devnet would
+/// answer its probes and receive its load.
+fn check_ports(files: &NodeFiles) -> Result<(), CliError> {
+    let (name, listen) = (&files.configuration.node_name, &files.configuration.listen);
+    [listen.peer, listen.grpc, listen.http, listen.admin, listen.monitoring].into_iter().try_for_each(|address| {
+        TcpListener::bind(address).map(drop).map_err(|error| {
+            CliError::Failed(format!(
+                "{name} cannot listen on {address}: {error}; free the port or choose another `--base-port`"
+            ))
+        })
+    })
 }
 
 /// Returns the funded accounts that `load` sends from. Runs `load accounts`, because only that command knows the keys.

@@ -7,7 +7,7 @@
 //!
 //! Validators are named `v0`, `v1` and so on, and full nodes `f0`, `f1` and so on.
 
-use std::fs;
+use std::fs::{self, File, TryLockError};
 use std::io::Write as _;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -52,6 +52,21 @@ pub(super) struct NodeFiles {
 }
 
 impl Layout {
+    /// Creates the directory and locks it until the result is dropped. A second devnet would replace the configuration
+    /// and the certificates of the running nodes.
+    pub(super) fn lock(dir: &Path) -> Result<File, CliError> {
+        fs::create_dir_all(dir).map_err(failed("create", dir))?;
+        let file = File::open(dir).map_err(failed("open", dir))?;
+        // Some network file systems cannot lock a directory. Each node still locks its own database there.
+        if matches!(file.try_lock(), Err(TryLockError::WouldBlock)) {
+            return Err(CliError::Failed(format!(
+                "a devnet is already running in {}; stop it, or use another `--dir` and `--base-port`",
+                folder::absolute(dir).display()
+            )));
+        }
+        Ok(file)
+    }
+
     /// True if there is no genesis yet.
     pub(super) fn is_new(dir: &Path) -> bool {
         !dir.join(GENESIS_FILE).exists()
@@ -60,7 +75,6 @@ impl Layout {
     /// Prepares the directory. The keys and the genesis, which funds `accounts`, are created once. All other files are
     /// rewritten at every start.
     pub(super) fn prepare(options: &Devnet, mut accounts: Vec<GenesisAccount>) -> Result<Self, CliError> {
-        fs::create_dir_all(&options.dir).map_err(failed("create", &options.dir))?;
         let dir = options.dir.canonicalize().map_err(failed("find", &options.dir))?;
         let validators = (0..options.validators).map(|index| format!("v{index}"));
         let full_nodes = (0..options.full_nodes).map(|index| format!("f{index}"));

@@ -8,6 +8,7 @@ mod bandwidth;
 mod capacity;
 mod copied;
 mod damaged_backup;
+mod devnet;
 mod fence;
 mod health;
 mod history;
