@@ -179,7 +179,7 @@ impl Devnet {
         self.layout.wait_ready([node]);
     }
 
-    /// Returns a command that sends transfers to the first `nodes` nodes.
+    /// Like [`Self::load_at`], for the first `nodes` nodes.
     pub(crate) fn load(&self, nodes: usize, arguments: &[&str]) -> Command {
         self.load_at(0..nodes, arguments)
     }
@@ -195,8 +195,10 @@ impl Devnet {
         })
     }
 
-    /// Returns a command that sends transfers to the given nodes.
+    /// Waits until the given nodes are ready, and returns a command that sends transfers to them. A chain that produces
+    /// blocks may still have a validator that is starting.
     pub(crate) fn load_at(&self, nodes: Range<usize>, arguments: &[&str]) -> Command {
+        self.layout.wait_ready(nodes.clone());
         let mut command = command(&["load"]);
         command.args(arguments);
         if arguments.contains(&"--require-all") && !arguments.contains(&"--drain") {
