@@ -21,6 +21,10 @@ use crate::state::{Failure, InclusionProof, ProofError};
 /// treated as malicious.
 const ROUNDS_MAX: usize = 8;
 
+/// Without the restart document, an honest node of a restarted chain looks like a lying one.
+const RESTART_HINT: &str =
+    "if the network's owners have announced a restart of the chain, pass their document with --restart";
+
 /// The reason that the light client cannot proceed.
 #[derive(Debug, thiserror::Error)]
 pub enum LightClientError {
@@ -278,9 +282,7 @@ impl LightClient {
                 return Err(Fault::Lacks(format!("it is in epoch {}, behind epoch {present}", last.epoch)).into());
             }
         }
-        let what = "it serves headers of later epochs without the links to them; if the network's owners have \
-            announced a restart of the chain, pass their document with --restart";
-        Err(lied(what).into())
+        Err(lied(format_args!("it serves headers of later epochs without the links to them; {RESTART_HINT}")).into())
     }
 
     /// Compares the node's boundary block of the previous epoch with the verified one. If they differ, either the node
@@ -312,7 +314,11 @@ impl LightClient {
                 return Ok(false);
             }
             let link = Link::decode(bytes.into()).map_err(lied)?;
-            let next = self.trust.epoch.advance(&link, verify_signatures).map_err(lied)?;
+            let next = self.trust.epoch.advance(&link, verify_signatures).map_err(|error| match error {
+                // A restart can continue from the last block of an epoch although that block was only notarized.
+                LightError::AnotherVote(_) => lied(format_args!("{error}; {RESTART_HINT}")),
+                error => lied(error),
+            })?;
             let reached = next.epoch();
             if reached.0.saturating_sub(start.0).saturating_sub(self.skipped_epochs) > self.period_epochs {
                 let period = self.period_epochs;

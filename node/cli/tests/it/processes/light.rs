@@ -79,6 +79,8 @@ enum Forgery {
     Boundary,
     /// Truncates a certificate to less than a quorum.
     FewSigners,
+    /// Serves a notarization in place of a finalization, as honest nodes do if a restart continues from that block.
+    Notarized,
     /// Omits the first link.
     SkippedEpoch,
     /// Changes the state root in the latest header.
@@ -123,6 +125,7 @@ impl ByzantineProxy {
                 link.finalization.vote.digest = link.block.digest();
             }
             Forgery::FewSigners => link.finalization.signatures.truncate(1),
+            Forgery::Notarized => link.finalization.vote.kind = bizra_simplex::VoteKind::Notarize,
             _ => {}
         }
         *first = link.encode().into();
@@ -226,6 +229,7 @@ async fn byzantine_nodes_are_reported_and_skipped(devnet: &Devnet, id: Transacti
         Forgery::Validators,
         Forgery::Boundary,
         Forgery::FewSigners,
+        Forgery::Notarized,
         Forgery::SkippedEpoch,
         Forgery::Garbage,
         Forgery::State,
@@ -239,6 +243,7 @@ async fn byzantine_nodes_are_reported_and_skipped(devnet: &Devnet, id: Transacti
         let alone = client(devnet, std::slice::from_ref(&proxy)).sync(now()).await.unwrap_err();
         let LightClientError::NoHelp(faults) = &alone else { panic!("{alone}") };
         assert!(faults[0].0 == proxy && alone.to_string().contains("LIED"), "{alone}");
+        assert!(lie != Forgery::Notarized || alone.to_string().contains("--restart"), "{alone}");
     }
     for lie in [Forgery::Outcome, Forgery::Receipts] {
         let proxy = ByzantineProxy::start(devnet, lie).await;
