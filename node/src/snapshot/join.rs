@@ -122,11 +122,21 @@ struct Fetching {
     chunks: Scheduler<u32>,
     /// True if a peer has responded since the last chunk that it lacks the snapshot.
     refused: bool,
+    /// The peers that have refused the manifest since the last search.
+    lacking_manifest: BTreeSet<PeerId>,
     asked: Option<(PeerId, Millis)>,
     sealed: bool,
     /// The time spent waiting for peers since the last progress, as of `ticked`.
     stalled_millis: u64,
     ticked: Millis,
+}
+
+impl Fetching {
+    /// True if waiting is unlikely to help, so that the node should search for a newer snapshot.
+    fn is_stalled(&self, connected: &[PeerId]) -> bool {
+        let all_refused = !connected.is_empty() && connected.iter().all(|peer| self.lacking_manifest.contains(peer));
+        self.manifest.is_empty() && all_refused || self.stalled_millis > STALL_TIMEOUT_MILLIS
+    }
 }
 
 enum Phase {
@@ -255,7 +265,7 @@ impl Joiner {
             Phase::Fetching(fetching) => {
                 let ticked = std::mem::replace(&mut fetching.ticked, now);
                 fetching.stalled_millis += now.0.saturating_sub(ticked.0).min(TICK_MILLIS_MAX);
-                if fetching.stalled_millis > STALL_TIMEOUT_MILLIS {
+                if fetching.is_stalled(&status.connected) {
                     tracing::warn!(height = fetching.cutoff.0, "no peer serves the snapshot; checking for a newer one");
                     let walking = Phase::Walking(Walking::default());
                     if let Phase::Fetching(fetching) = std::mem::replace(&mut self.phase, walking) {
@@ -307,7 +317,8 @@ impl Joiner {
             stalled.cutoff == cutoff || is_served && agreed.values().all(|oldest| *oldest <= stalled.cutoff)
         });
         if let Some(stalled) = stalled {
-            self.phase = Phase::Fetching(Box::new(Fetching { stalled_millis: 0, ticked: now, ..*stalled }));
+            let resumed = Fetching { lacking_manifest: BTreeSet::new(), stalled_millis: 0, ticked: now, ..*stalled };
+            self.phase = Phase::Fetching(Box::new(resumed));
             return Ok(());
         }
         let prefers_blocks = ahead < self.policy.behind_blocks
@@ -332,6 +343,7 @@ impl Joiner {
             missing: BTreeSet::new(),
             chunks: Scheduler::new(CHUNK_TIMEOUT_MILLIS, SNAPSHOT_CHUNK_BYTES_MAX),
             refused: false,
+            lacking_manifest: BTreeSet::new(),
             asked: None,
             sealed: false,
             stalled_millis: 0,
@@ -419,6 +431,7 @@ impl Joiner {
         let mut hashes = std::mem::take(&mut fetching.pages);
         if page.is_empty() {
             fetching.refused = true;
+            fetching.lacking_manifest.insert(from);
             self.pause(from, now.plus(EMPTY_PAUSE_MILLIS));
             return Ok(());
         }

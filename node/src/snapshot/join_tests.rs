@@ -310,6 +310,52 @@ fn a_stalled_download_is_replaced_only_if_it_cannot_be_completed() {
     assert_eq!(join_through_outage(&holder, 2, 32), vec![32; chunks], "partial, and still served");
 }
 
+/// Joins while the peers in `lacking` refuse the snapshot at 32 for `refusals` requests. The first search ends at that
+/// snapshot. Returns the chosen cut-off and the time that the join took.
+fn join_with_refusals(holder: &Holder, lacking: &[u16], mut refusals: usize) -> (u64, u64) {
+    let folder = tempfile::tempdir().unwrap();
+    let mut joiner = joiner(folder.path(), true);
+    let mut chosen = 0;
+    for now in (0..10 * STALL_TIMEOUT_MILLIS).step_by(100) {
+        joiner.tick(Millis(now), &status()).unwrap();
+        for (peer, request) in joiner.take_sends() {
+            let mut answer = holder.answer(&request);
+            match &mut answer {
+                PeerMessage::Boundaries(_, _, links) if chosen == 0 => links.retain(|link| link.block.epoch < Epoch(2)),
+                PeerMessage::Manifest(cutoff, hashes) => {
+                    chosen = cutoff.0;
+                    if chosen == 32 && lacking.contains(&peer.0) && refusals > 0 {
+                        refusals -= 1;
+                        *hashes = Vec::new();
+                    }
+                }
+                _ => {}
+            }
+            joiner.receive(Millis(now), peer, answer, &status()).unwrap();
+        }
+        if joiner.is_done() {
+            return (chosen, now);
+        }
+    }
+    panic!("the join did not finish");
+}
+
+#[test]
+fn a_snapshot_that_every_peer_refuses_is_replaced_without_waiting_for_the_stall_timeout() {
+    let (newer, same) = (Holder::with(Chunker::default(), 100), Holder::new());
+    for (holder, lacking, refusals, expected) in [
+        (&newer, &[0, 1, 2][..], usize::MAX, 64),
+        (&newer, &[0, 1], usize::MAX, 32),
+        (&newer, &[1, 2], usize::MAX, 32),
+        // The peers have yet to finish the newest snapshot.
+        (&same, &[0, 1, 2], 7, 32),
+    ] {
+        let (cutoff, millis) = join_with_refusals(holder, lacking, refusals);
+        assert_eq!(cutoff, expected, "{lacking:?}");
+        assert!(millis < STALL_TIMEOUT_MILLIS, "{lacking:?}: {millis}");
+    }
+}
+
 fn add_snapshot(store: &SnapshotStore, cutoff: u64) {
     let mut snapshot = store.begin(cutoff).unwrap();
     snapshot.push(b"chunk").unwrap();
