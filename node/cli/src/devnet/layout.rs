@@ -72,8 +72,8 @@ impl Layout {
         !dir.join(GENESIS_FILE).exists()
     }
 
-    /// Prepares the directory. The keys and the genesis, which funds `accounts`, are created once. All other files are
-    /// rewritten at every start.
+    /// Prepares the directory, which [`Self::lock`] has created. The keys and the genesis, which funds `accounts`, are
+    /// created once. All other files are rewritten at every start.
     pub(super) fn prepare(options: &Devnet, mut accounts: Vec<GenesisAccount>) -> Result<Self, CliError> {
         let dir = options.dir.canonicalize().map_err(failed("find", &options.dir))?;
         let validators = (0..options.validators).map(|index| format!("v{index}"));
