@@ -19,5 +19,5 @@ pub mod s3;
 pub use metrics::Metrics;
 pub use paths::{named, program, repository};
 pub use ports::{free_port, hundred_ports};
-pub use process::{KillOnDrop, Process, suspend, thread_states};
+pub use process::{KillOnDrop, Process, print_log_on_failure, suspend, thread_states};
 pub use progress::{HANG_TIMEOUT, Progress, wait, wait_for_count};

@@ -27,6 +27,17 @@ pub fn thread_states(process: u32) -> impl Iterator<Item = char> {
     threads(process).map(|thread| thread.state)
 }
 
+/// Prints the end of a log if the test is failing. Call it when the process that writes the log is dropped.
+pub fn print_log_on_failure(log: &Path) {
+    if std::thread::panicking() {
+        let text = std::fs::read(log).unwrap_or_default();
+        let text = String::from_utf8_lossy(&text);
+        let lines: Vec<&str> = text.lines().collect();
+        let end = lines[lines.len().saturating_sub(LINES)..].join("\n");
+        eprintln!("the end of {}:\n{end}", log.display());
+    }
+}
+
 /// A direct child process that is killed when this value is dropped. Use it when the test needs the exit status or the
 /// pipes of the child, and [`Process`] otherwise.
 #[derive(Debug)]
@@ -102,13 +113,7 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         // This comes first, because the log of a disposable process is deleted when it ends.
-        if std::thread::panicking() {
-            let text = std::fs::read(&self.log).unwrap_or_default();
-            let text = String::from_utf8_lossy(&text);
-            let lines: Vec<&str> = text.lines().collect();
-            let end = lines[lines.len().saturating_sub(LINES)..].join("\n");
-            eprintln!("the end of {}:\n{end}", self.log.display());
-        }
+        print_log_on_failure(&self.log);
         self.end(GRACE);
     }
 }

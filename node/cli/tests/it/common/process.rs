@@ -1,8 +1,9 @@
 //! Runs the `bizra-node` binary.
 
+use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
-use bizra_test_support::KillOnDrop;
+use bizra_test_support::{KillOnDrop, print_log_on_failure};
 
 /// Returns a command that runs the binary with these arguments.
 pub(crate) fn command(arguments: &[&str]) -> Command {
@@ -25,28 +26,39 @@ pub(crate) fn json(arguments: &[&str]) -> serde_json::Value {
 }
 
 /// A child process that is killed on drop.
-pub(crate) struct Process(KillOnDrop);
+pub(crate) struct Process {
+    child: KillOnDrop,
+    log: Option<PathBuf>,
+}
 
 impl Process {
     /// Starts a process and discards its output.
     pub(crate) fn quiet(command: &mut Command) -> Self {
-        Self(KillOnDrop(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()))
+        Self { child: KillOnDrop(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()), log: None }
     }
 
-    /// Runs with standard error appended to a file.
+    /// Runs with standard error appended to a file, whose end a failed test prints.
     pub(crate) fn logged(command: &mut Command, file: &str) -> Self {
         let log = std::fs::OpenOptions::new().append(true).create(true).open(file).unwrap();
-        Self(KillOnDrop(command.stdout(Stdio::null()).stderr(log).spawn().unwrap()))
+        Self { child: KillOnDrop(command.stdout(Stdio::null()).stderr(log).spawn().unwrap()), log: Some(file.into()) }
     }
 
     pub(crate) fn id(&self) -> u32 {
-        self.0.0.id()
+        self.child.0.id()
     }
 
     /// Sends SIGTERM and asserts that the process exits cleanly.
     pub(crate) fn stop(mut self) {
-        assert!(Command::new("kill").arg(self.0.0.id().to_string()).status().unwrap().success());
-        let status = self.0.0.wait().unwrap();
+        assert!(Command::new("kill").arg(self.id().to_string()).status().unwrap().success());
+        let status = self.child.0.wait().unwrap();
         assert!(status.success(), "the process did not stop cleanly: {status}");
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        if let Some(log) = &self.log {
+            print_log_on_failure(log);
+        }
     }
 }
