@@ -22,7 +22,10 @@ fi
 echo "installing ${packages[*]}" >&2
 log=$(mktemp)
 export DEBIAN_FRONTEND=noninteractive
-install() { "$here/as-root.sh" apt-get install --yes --no-install-recommends --no-remove "${packages[@]}"; }
+# Automatic updates or a parallel build may hold dpkg's lock, and by default apt-get does not wait for it.
+install() {
+    "$here/as-root.sh" apt-get install --yes --no-install-recommends --no-remove -o DPkg::Lock::Timeout=300 "${packages[@]}"
+}
 # The package lists of a new machine are outdated or missing.
 if ! { install || { "$here/as-root.sh" apt-get update && install; }; } >"$log" 2>&1; then
     tail -n 20 "$log" >&2

@@ -13,7 +13,8 @@ fn installing_missing_packages_removes_no_package() {
     assert_eq!(machine.calls(), Vec::<String>::new());
     machine.remove("buildah").unwrap();
     assert!(machine.run(install).unwrap().succeeded);
-    assert_eq!(machine.calls(), ["apt-get install --yes --no-install-recommends --no-remove buildah"]);
+    let options = "--yes --no-install-recommends --no-remove -o DPkg::Lock::Timeout=300";
+    assert_eq!(machine.calls(), [format!("apt-get install {options} buildah")]);
 }
 
 /// Installs a stub of the embedded cluster's binary and the state file of a running cluster.
