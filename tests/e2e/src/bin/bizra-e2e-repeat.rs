@@ -42,6 +42,8 @@ const FIFTH: &str = "fifth";
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
 /// The limit on the median recovery time of a killed pod.
 const POD_KILLED_MEDIAN_MAX: Duration = Duration::from_secs(5);
+/// The minimum number of samples for that median. The kubelet's polling changes a single sample by seconds.
+const POD_KILLED_SAMPLES_MIN: u32 = 10;
 /// The limit on the recovery time of every corrupt database.
 const DATABASE_DAMAGED_MAX: Duration = Duration::from_mins(1);
 
@@ -49,7 +51,7 @@ const DATABASE_DAMAGED_MAX: Duration = Duration::from_mins(1);
 #[derive(Parser)]
 #[command(name = "bizra-e2e-repeat")]
 struct Arguments {
-    /// Number of times to repeat each fault.
+    /// Number of times to repeat each fault. A pod is killed at least ten times, because its limit is on the median.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1000))]
     repeats: u32,
     /// Faults to repeat; defaults to all.
@@ -91,6 +93,10 @@ impl Fault {
     /// True if the fault destroys the node's keys, so that new ones must be registered on the chain.
     fn destroys_keys(self) -> bool {
         matches!(self, Self::ClaimDeleted | Self::VolumeWiped | Self::HostReplaced)
+    }
+
+    fn repeats(self, requested: u32) -> u32 {
+        if self == Self::PodKilled { requested.max(POD_KILLED_SAMPLES_MIN) } else { requested }
     }
 }
 
@@ -179,9 +185,9 @@ async fn repeat(
         FIFTH if destroys_keys => OwnedValidator::join(&mut testbed, FIFTH).await?,
         name => OwnedValidator::named(name),
     };
-    for round in 0..arguments.repeats {
+    for round in 0..arguments.repeats.max(POD_KILLED_SAMPLES_MIN) {
         let validator = VALIDATORS[round as usize % VALIDATORS.len()];
-        for &fault in &faults {
+        for &fault in faults.iter().filter(|fault| round < fault.repeats(arguments.repeats)) {
             testbed.begin();
             let (downtime, steps) = if fault.destroys_keys() {
                 measure_replacement(&mut testbed, &hosts, fault, &owned).await?
