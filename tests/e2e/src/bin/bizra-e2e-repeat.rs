@@ -42,7 +42,7 @@ const FIFTH: &str = "fifth";
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
 /// The limit on the median recovery time of a killed pod.
 const POD_KILLED_MEDIAN_MAX: Duration = Duration::from_secs(5);
-/// The minimum number of samples for that median. The kubelet's polling changes a single sample by seconds.
+/// The minimum number of samples for that median. Single samples differ by seconds.
 const POD_KILLED_SAMPLES_MIN: u32 = 10;
 /// The limit on the recovery time of every corrupt database.
 const DATABASE_DAMAGED_MAX: Duration = Duration::from_mins(1);
