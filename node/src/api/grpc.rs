@@ -89,7 +89,6 @@ pub async fn serve_grpc(
     let statements = StatementsServer::new(LedgerService { gateway: gateway.clone() })
         .max_decoding_message_size(ACCOUNTS_REQUEST_MAX_BYTES);
     let limits = axum::middleware::from_fn_with_state(gateway.limits.clone(), fairness::limit_grpc);
-    let closing = gateway.closing.clone();
     let routes = Routes::new(health_service)
         .add_service(reflection)
         .add_service(reflection_alpha)
@@ -117,10 +116,7 @@ pub async fn serve_grpc(
     let cut = async move {
         shutdown.await;
         stop.send_replace(true);
-        // Streams first get the last receipts, and then their status while the connection is still open.
-        tokio::time::sleep(SHUTDOWN_GRACE / 2).await;
-        closing.send_replace(true);
-        tokio::time::sleep(SHUTDOWN_GRACE / 2).await;
+        tokio::time::sleep(SHUTDOWN_GRACE).await;
     };
     let report = async move {
         loop {

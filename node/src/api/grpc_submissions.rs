@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::Gateway;
 use super::grpc::trace_of;
 use crate::mempool::{Admission, Naming, REQUEST_TRANSACTIONS_MAX, StreamEvent, StreamEvents, StreamSubmitter};
-use crate::shutdown::stopped;
+use crate::shutdown::unless_stopped;
 use crate::state::Receipt;
 use crate::supervision;
 
@@ -52,13 +52,17 @@ pub(super) fn open<T: Send + 'static>(
         forward(request.into_inner(), submitter).await;
         streams.dec();
     }));
-    answers(events, gateway.closing.subscribe(), messages)
+    answers(events, gateway.pool.closed(), messages)
 }
 
-/// Forwards requests until the client finishes, disconnects or stops reading.
+/// Forwards requests until the client finishes, disconnects or stops reading, or the responses end.
 async fn forward(mut requests: Streaming<v1::SubmitRequest>, mut submitter: StreamSubmitter) {
-    while let Ok(Some(request)) = requests.message().await {
-        let mut transactions = request.transactions;
+    loop {
+        let request = tokio::select! {
+            request = requests.message() => request,
+            () = submitter.closed() => return,
+        };
+        let Ok(Some(v1::SubmitRequest { mut transactions })) = request else { return };
         while !transactions.is_empty() {
             let later = transactions.split_off(transactions.len().min(REQUEST_TRANSACTIONS_MAX));
             if submitter.submit(transactions).await.is_err() {
@@ -69,18 +73,17 @@ async fn forward(mut requests: Streaming<v1::SubmitRequest>, mut submitter: Stre
     }
 }
 
-/// The events of a stream as messages, until the node closes it.
+/// The events of a stream as messages. Once the pool is closed, the remaining events are followed by a status.
 fn answers<T: Send + 'static>(
     events: StreamEvents,
-    closing: watch::Receiver<bool>,
+    closed: watch::Receiver<bool>,
     messages: fn(StreamEvent) -> Vec<T>,
 ) -> Answers<T> {
-    let grouped = stream::unfold(Some((events, Box::pin(stopped(closing)))), move |state| async move {
-        let (mut events, mut closed) = state?;
-        let next = tokio::select! {
-            biased;
-            () = &mut closed => Err(Status::unavailable(STOPPING)),
-            next = events.next() => next?.map_err(|overflowed| Status::resource_exhausted(overflowed.to_string())),
+    let grouped = stream::unfold(Some((events, closed)), move |state| async move {
+        let (mut events, closed) = state?;
+        let next = match unless_stopped(&closed, events.next()).await {
+            None => Err(Status::unavailable(STOPPING)),
+            Some(next) => next?.map_err(|overflowed| Status::resource_exhausted(overflowed.to_string())),
         };
         let (group, state): (Vec<Result<T, Status>>, _) = match next {
             Ok(event) => (messages(event).into_iter().map(Ok).collect(), Some((events, closed))),

@@ -49,7 +49,7 @@ use std::time::Duration;
 
 use bizra_simplex::types::Digest;
 use bizra_transaction::ChainId;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Semaphore;
 use tonic::transport::Channel;
 
 use self::fairness::Limits;
@@ -109,8 +109,6 @@ pub struct Gateway {
     history: Option<Channel>,
     traces: Traces,
     status: Option<StatusHandle>,
-    /// Ends the submission streams, whose clients would otherwise keep them open.
-    closing: watch::Sender<bool>,
 }
 
 impl Gateway {
@@ -141,7 +139,6 @@ impl Gateway {
             history: None,
             traces: Traces::default(),
             status: None,
-            closing: watch::Sender::new(false),
         }
     }
 

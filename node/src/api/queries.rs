@@ -171,8 +171,8 @@ impl Gateway {
 
     /// Waits briefly until the node has executed the `minimum` height.
     pub(super) async fn reach(&self, MinHeight { height: minimum, deadline }: MinHeight) -> Result<(), QueryError> {
-        if tokio::time::timeout_at(deadline, self.pool.reach(minimum)).await.is_ok() {
-            return Ok(());
+        if let Ok(reached) = tokio::time::timeout_at(deadline, self.pool.reach(minimum)).await {
+            return reached.map_err(|_| QueryError::Stopping);
         }
         let executed = self.read(|gateway| Ok(gateway.ledger.totals()?.height)).await?;
         Err(QueryError::Behind { executed, minimum })

@@ -145,12 +145,15 @@ impl OneNode {
         let (writer, events) = event_store::open(database.clone(), blocks.clone()).unwrap();
         let gateway = Gateway::new(chain, Digest([6; 32]), pool.clone(), reader, blocks.clone(), events, metrics);
         let control = Arc::new(Control::default());
-        let control_too = Arc::clone(&control);
+        let (control_too, finality) = (Arc::clone(&control), pool.clone());
         let executed = move |outcome: &BlockOutcome| {
-            pool.on_finalized(outcome);
+            finality.on_finalized(outcome);
             writer.applied(outcome.height);
         };
-        let ordering = std::thread::spawn(move || order(&database, ledger, &executed, &blocks, batches, &control_too));
+        let ordering = std::thread::spawn(move || {
+            order(&database, ledger, &executed, &blocks, batches, &control_too);
+            pool.close();
+        });
 
         let (stop, stopped) = watch::channel(false);
         let shutdown = |mut stopped: watch::Receiver<bool>| async move {

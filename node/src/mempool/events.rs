@@ -99,6 +99,11 @@ impl EventSink {
         self.sender.is_closed()
     }
 
+    /// Resolves when the receiver is closed.
+    pub(super) async fn closed(&self) {
+        self.sender.closed().await;
+    }
+
     /// Reports that this sink's transaction was dropped.
     pub(super) fn reject(&self, id: TransactionId, rejection: Rejection) {
         self.send(StreamEvent::Admissions(vec![(self.number, Admission { id: Some(id), result: Err(rejection) })]));

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use ahash::HashMap;
 use bizra_transaction::{Address, TransactionId};
 use smallvec::SmallVec;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use super::admission::Validated;
 use super::backlog::{Backlog, Occupancy};
@@ -17,6 +17,7 @@ use super::queue::FairQueue;
 use super::rejection::Rejection;
 use super::relaying::Outgoing;
 use super::senders::Senders;
+use crate::shutdown::unless_stopped;
 use crate::state::{Receipt, Skip, Skipped};
 
 /// Maximum concurrent requests that wait for a receipt. Bounds the memory used by clients that only wait.
@@ -370,18 +371,23 @@ pub struct FinalityWaiter {
     id: TransactionId,
     number: u64,
     receiver: oneshot::Receiver<Receipt>,
+    closed: watch::Receiver<bool>,
 }
 
 impl FinalityWaiter {
     /// Registers a waiter. Returns `None` if there are too many.
-    pub(super) fn register(set: &Arc<Mutex<PendingSet>>, id: TransactionId) -> Option<Self> {
+    pub(super) fn register(
+        set: &Arc<Mutex<PendingSet>>,
+        id: TransactionId,
+        closed: watch::Receiver<bool>,
+    ) -> Option<Self> {
         let (number, receiver) = lock(set).add_waiter(id)?;
-        Some(Self { set: set.clone(), id, number, receiver })
+        Some(Self { set: set.clone(), id, number, receiver, closed })
     }
 
     /// The receipt, when the transaction is finalized; `None` if the node stops first.
     pub async fn receipt(&mut self) -> Option<Receipt> {
-        (&mut self.receiver).await.ok()
+        unless_stopped(&self.closed, &mut self.receiver).await?.ok()
     }
 }
 
@@ -454,8 +460,9 @@ mod tests {
     #[tokio::test]
     async fn waiters_get_the_receipt_and_leave_nothing_behind() {
         let set = Arc::new(Mutex::new(PendingSet::default()));
-        let mut waiter = FinalityWaiter::register(&set, id(1)).unwrap();
-        drop(FinalityWaiter::register(&set, id(2)));
+        let closed = watch::Sender::new(false);
+        let mut waiter = FinalityWaiter::register(&set, id(1), closed.subscribe()).unwrap();
+        drop(FinalityWaiter::register(&set, id(2), closed.subscribe()));
         let receipt =
             Receipt { id: id(1), height: 1, index: 0, failure: None, failed_action: None, trace: TraceId::default() };
         lock(&set).resolve(&receipt, true, Instant::now(), &mut Notices::default());

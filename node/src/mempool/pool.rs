@@ -22,6 +22,7 @@ use super::pending::{self, FinalityWaiter, Notices, PendingSet};
 use super::rejection::Rejection;
 use super::relaying::{Answer, Outgoing, Role};
 use crate::shares::{Client, Shares};
+use crate::shutdown::unless_stopped;
 use crate::state::{BlockOutcome, LedgerReader};
 use crate::storage::StorageError;
 use crate::supervision;
@@ -65,6 +66,8 @@ pub(super) struct Shared {
     pub(super) metrics: TransactionMetrics,
     pub(super) pending: Arc<Mutex<PendingSet>>,
     pub(super) finalized_height: watch::Sender<u64>,
+    /// True once no more blocks are reported.
+    is_closed: watch::Sender<bool>,
     pub(super) role: watch::Receiver<Role>,
     pub(super) protocol: watch::Receiver<Protocol>,
     pub(super) is_volume_low: AtomicBool,
@@ -146,6 +149,7 @@ impl TransactionPool {
             metrics,
             pending,
             finalized_height,
+            is_closed: watch::Sender::new(false),
             role,
             protocol,
             is_volume_low: AtomicBool::new(false),
@@ -181,10 +185,11 @@ impl TransactionPool {
     /// used its share of the queue.
     pub async fn submit(&self, transactions: Vec<Bytes>, trace: TraceId) -> Vec<Admission> {
         let (sender, receiver) = oneshot::channel();
-        match self.enqueue(transactions.clone(), trace, Reply::Once(sender)) {
-            Ok(()) => receiver.await.unwrap_or_else(|_| self.refuse(&transactions, &Rejection::Unavailable)),
-            Err(rejection) => self.refuse(&transactions, &rejection),
+        if let Err(rejection) = self.enqueue(transactions.clone(), trace, Reply::Once(sender)) {
+            return self.refuse(&transactions, &rejection);
         }
+        let admissions = unless_stopped(&self.closed(), receiver).await.and_then(Result::ok);
+        admissions.unwrap_or_else(|| self.refuse(&transactions, &Rejection::Unavailable))
     }
 
     /// Like [`Self::submit`], but `sink` gets the results, and later the receipts and drops.
@@ -266,16 +271,16 @@ impl TransactionPool {
     }
 
     /// Waits until the effects of the block at this height can be read.
-    pub async fn reach(&self, height: u64) {
+    pub async fn reach(&self, height: u64) -> Result<(), PoolClosed> {
         let mut reached = self.shared.finalized_height.subscribe();
-        // Never fails: `self` holds the sender.
-        let _ = reached.wait_for(|reached| *reached >= height).await;
+        // The wait itself never fails: `self` holds the sender.
+        unless_stopped(&self.closed(), reached.wait_for(|reached| *reached >= height)).await.map(drop).ok_or(PoolClosed)
     }
 
     /// Waits for a transaction to be finalized, wherever it was submitted. To avoid a race, call this before looking up
     /// the receipt. Returns `None` if there are too many waiters.
     pub fn wait_for(&self, id: TransactionId) -> Option<FinalityWaiter> {
-        FinalityWaiter::register(&self.shared.pending, id)
+        FinalityWaiter::register(&self.shared.pending, id, self.closed())
     }
 
     /// Reports a durable block whose effects can be read. Call it for every block, in height order.
@@ -304,6 +309,17 @@ impl TransactionPool {
             let _ = self.admission.send(Input::Block);
         }
     }
+
+    /// Reports that no more blocks follow. Every wait for a result, a receipt or a height then ends, so that clients
+    /// move to another node instead of delaying the shutdown.
+    pub fn close(&self) {
+        self.shared.is_closed.send_replace(true);
+    }
+
+    /// Becomes true with [`Self::close`].
+    pub(crate) fn closed(&self) -> watch::Receiver<bool> {
+        self.shared.is_closed.subscribe()
+    }
 }
 
 /// Submits on behalf of one stream.
@@ -318,6 +334,11 @@ pub struct StreamSubmitter {
 }
 
 impl StreamSubmitter {
+    /// Resolves when the stream's event receiver is closed.
+    pub async fn closed(&self) {
+        self.sink.closed().await;
+    }
+
     /// Submits at most [`REQUEST_TRANSACTIONS_MAX`] transactions. Waits while the queue is full, which applies
     /// backpressure to the client. The results arrive as events, before any receipt of these transactions.
     pub async fn submit(&mut self, transactions: Vec<Bytes>) -> Result<(), PoolClosed> {

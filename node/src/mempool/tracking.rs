@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout_at};
 use super::events::{EventSink, StreamEvent, StreamEvents};
 use super::pool::TransactionPool;
 use super::rejection::Rejection;
+use crate::shutdown::unless_stopped;
 use crate::state::Receipt;
 
 /// What this node knows about a tracked transaction.
@@ -79,16 +80,18 @@ impl Tracker {
     }
 
     /// Waits until all transactions are finalized or rejected, or until `finality`. While any of them awaits admission,
-    /// it waits at least until `admission`.
+    /// it waits at least until `admission`. The wait ends early if the pool is closed.
     pub(crate) async fn wait(&mut self, admission: Instant, finality: Instant) {
         self.wait_while(admission, |outcome| matches!(outcome, Outcome::Submitted)).await;
         self.wait_while(finality, |outcome| matches!(outcome, Outcome::Submitted | Outcome::Admitted)).await;
     }
 
     async fn wait_while(&mut self, deadline: Instant, is_awaited: fn(&Outcome) -> bool) {
+        let closed = self.pool.closed();
         for number in 0..self.outcomes.len() {
             while self.outcomes.get(number).is_some_and(is_awaited) {
-                let Ok(Some(Ok(event))) = timeout_at(deadline, self.events.next()).await else { return };
+                let next = unless_stopped(&closed, timeout_at(deadline, self.events.next())).await;
+                let Some(Ok(Some(Ok(event)))) = next else { return };
                 self.record(event);
             }
         }

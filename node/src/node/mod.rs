@@ -26,7 +26,7 @@ use crate::backup::{Backfill, BackupSettings};
 use crate::configuration::Configuration;
 use crate::consensus::{Consensus, ConsensusError, Ended};
 use crate::event_store::{self, Lineage};
-use crate::mempool::KeyPreloader;
+use crate::mempool::{KeyPreloader, TransactionPool};
 use crate::monitoring::{MonitoringEndpoint, MonitoringListener, StatusHandle};
 use crate::p2p::{Network, TlsMaterial};
 use crate::peering::{Peering, PeeringTasks};
@@ -73,6 +73,7 @@ pub struct Node {
     servers: Vec<JoinHandle<Result<(), GatewayError>>>,
     relays: [JoinHandle<()>; 3],
     consensus: Consensus,
+    pool: TransactionPool,
     admin: Option<AdminEndpoint>,
     peering: Option<(Peering, PeeringTasks)>,
     network: Network,
@@ -150,7 +151,8 @@ impl Node {
             let tasks = peering.start(&network, storage.ledger(), active.clone(), startup.shutdown.subscribe());
             (peering, tasks)
         });
-        let gateway = startup.gateway(relaying.pool.clone(), event_log, metrics.gateway);
+        let pool = relaying.pool.clone();
+        let gateway = startup.gateway(pool.clone(), event_log, metrics.gateway);
         let servers =
             startup.serve(gateway, (admin.as_ref(), ports), peering.as_ref().map(|(peering, _)| peering.clone()));
         let relays = startup.start_relays(relaying, &upkeep);
@@ -160,6 +162,7 @@ impl Node {
             servers,
             relays,
             consensus,
+            pool,
             admin,
             peering,
             network,
@@ -232,7 +235,7 @@ impl Node {
     }
 
     /// Runs until `stop` resolves or a thread or task ends. Then stops the components in order: new submissions,
-    /// consensus after its current iteration, and the rest.
+    /// consensus after its current iteration, the clients that wait for it, and the rest.
     pub async fn run_until(self, stop: impl Future<Output = ()>) -> Result<Ended, Termination> {
         let (mut volume_full, mut has_task_ended) = (None, false);
         tokio::select! {
@@ -245,10 +248,12 @@ impl Node {
         }
         self.shutdown.send_replace(true);
         let Upkeep { backup, backfill, volume, archives } = self.upkeep;
-        let (consensus, threads) = (self.consensus, (backup, backfill, self.pruner, self.preloader, volume, archives));
+        let (consensus, pool) = (self.consensus, self.pool);
+        let threads = (backup, backfill, self.pruner, self.preloader, volume, archives);
         // Joining waits for the driver's current iteration, which may wait for the disk.
         let ended = tokio::task::spawn_blocking(move || {
             let ended = consensus.stop();
+            pool.close();
             drop(threads);
             ended
         })

@@ -36,6 +36,7 @@ mod retention;
 mod review;
 mod runbooks;
 mod shell;
+mod shutdown;
 mod signers;
 mod standalone;
 mod standalone_recovery;
