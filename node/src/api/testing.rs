@@ -92,6 +92,7 @@ pub struct OneNode {
     pub http: SocketAddr,
     /// The node's metrics.
     pub registry: bizra_monitoring::Registry,
+    pool: TransactionPool,
     stop: watch::Sender<bool>,
     control: Arc<Control>,
     ordering: Option<JoinHandle<()>>,
@@ -150,10 +151,7 @@ impl OneNode {
             finality.on_finalized(outcome);
             writer.applied(outcome.height);
         };
-        let ordering = std::thread::spawn(move || {
-            order(&database, ledger, &executed, &blocks, batches, &control_too);
-            pool.close();
-        });
+        let ordering = std::thread::spawn(move || order(&database, ledger, &executed, &blocks, batches, &control_too));
 
         let (stop, stopped) = watch::channel(false);
         let shutdown = |mut stopped: watch::Receiver<bool>| async move {
@@ -179,6 +177,7 @@ impl OneNode {
             ledger_only: format!("http://{ledger_address}"),
             http: http_address,
             registry,
+            pool,
             stop,
             control,
             ordering: Some(ordering),
@@ -195,6 +194,7 @@ impl OneNode {
 
 impl Drop for OneNode {
     fn drop(&mut self) {
+        self.pool.close();
         self.stop.send_replace(true);
         // A database that is still open on another thread at process exit crashes during cleanup.
         self.control.is_stopping.store(true, Ordering::Relaxed);

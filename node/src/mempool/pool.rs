@@ -66,7 +66,7 @@ pub(super) struct Shared {
     pub(super) metrics: TransactionMetrics,
     pub(super) pending: Arc<Mutex<PendingSet>>,
     pub(super) finalized_height: watch::Sender<u64>,
-    /// True once no more blocks are reported.
+    /// True once the node is stopping.
     is_closed: watch::Sender<bool>,
     pub(super) role: watch::Receiver<Role>,
     pub(super) protocol: watch::Receiver<Protocol>,
@@ -199,9 +199,13 @@ impl TransactionPool {
         }
     }
 
+    fn role(&self) -> Role {
+        if *self.shared.is_closed.borrow() { Role::Refuses } else { *self.shared.role.borrow() }
+    }
+
     /// Queues a single request for admission.
     fn enqueue(&self, transactions: Vec<Bytes>, trace: TraceId, reply: Reply) -> Result<(), Rejection> {
-        if *self.shared.role.borrow() == Role::Refuses {
+        if self.role() == Role::Refuses {
             return Err(Rejection::Unavailable);
         }
         let share = self.client.map(|client| self.requested.take(client, transactions.len()).ok_or(Rejection::Busy));
@@ -213,8 +217,7 @@ impl TransactionPool {
 
     /// Locks the pending transactions. A node that refuses submissions must not keep clients waiting for them.
     pub(super) fn pending_unless_refusing(&self) -> Option<MutexGuard<'_, PendingSet>> {
-        let role = *self.shared.role.borrow();
-        (role != Role::Refuses).then(|| pending::lock(&self.shared.pending))
+        (self.role() != Role::Refuses).then(|| pending::lock(&self.shared.pending))
     }
 
     pub(super) fn event_channel(&self, naming: Naming) -> (EventSink, StreamEvents) {
@@ -310,8 +313,8 @@ impl TransactionPool {
         }
     }
 
-    /// Reports that no more blocks follow. Every wait for a result, a receipt or a height then ends, so that clients
-    /// move to another node instead of delaying the shutdown.
+    /// Refuses further submissions and ends every wait for a result, a receipt or a height, so that clients move to
+    /// another node instead of delaying the shutdown.
     pub fn close(&self) {
         self.shared.is_closed.send_replace(true);
     }
@@ -352,7 +355,7 @@ impl StreamSubmitter {
         }
         let next = self.sink.after(transactions.len());
         let sink = std::mem::replace(&mut self.sink, next);
-        let role = *self.pool.shared.role.borrow();
+        let role = self.pool.role();
         if role == Role::Refuses || role == Role::Relays && matches!(self.origin, Origin::Relay(_)) {
             let why = if role == Role::Refuses { Rejection::Unavailable } else { Rejection::NotAValidator };
             sink.send(StreamEvent::Admissions((sink.number..).zip(self.pool.refuse(&transactions, &why)).collect()));

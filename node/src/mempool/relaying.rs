@@ -12,7 +12,7 @@ pub enum Role {
     Orders,
     /// It checks them and hands them to validators.
     Relays,
-    /// It is fenced, or its state is too old to check them.
+    /// It is fenced or stopping, or its state is too old to check them.
     Refuses,
 }
 

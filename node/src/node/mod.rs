@@ -69,11 +69,11 @@ struct Startup<'a> {
 
 /// The parts of a running node, in the order in which they stop.
 pub struct Node {
+    pool: TransactionPool,
     shutdown: watch::Sender<bool>,
     servers: Vec<JoinHandle<Result<(), GatewayError>>>,
     relays: [JoinHandle<()>; 3],
     consensus: Consensus,
-    pool: TransactionPool,
     admin: Option<AdminEndpoint>,
     peering: Option<(Peering, PeeringTasks)>,
     network: Network,
@@ -158,11 +158,11 @@ impl Node {
         let relays = startup.start_relays(relaying, &upkeep);
         let Startup { shutdown, telemetry: Telemetry { status, .. }, .. } = startup;
         Ok(Self {
+            pool,
             shutdown,
             servers,
             relays,
             consensus,
-            pool,
             admin,
             peering,
             network,
@@ -234,8 +234,8 @@ impl Node {
         }
     }
 
-    /// Runs until `stop` resolves or a thread or task ends. Then stops the components in order: new submissions,
-    /// consensus after its current iteration, the clients that wait for it, and the rest.
+    /// Runs until `stop` resolves or a thread or task ends. Then stops the components in order: submissions and
+    /// waiting clients, consensus after its current iteration, and the rest.
     pub async fn run_until(self, stop: impl Future<Output = ()>) -> Result<Ended, Termination> {
         let (mut volume_full, mut has_task_ended) = (None, false);
         tokio::select! {
@@ -246,14 +246,15 @@ impl Node {
             termination = self.upkeep.volume.exhausted() => volume_full = Some(termination),
             () = self.supervisor.failed() => has_task_ended = true,
         }
+        // The pool closes before the connections do. Otherwise a client could be told that its transaction is admitted,
+        // reconnect, and wait for the receipt at a node that has never seen it.
+        self.pool.close();
         self.shutdown.send_replace(true);
         let Upkeep { backup, backfill, volume, archives } = self.upkeep;
-        let (consensus, pool) = (self.consensus, self.pool);
-        let threads = (backup, backfill, self.pruner, self.preloader, volume, archives);
+        let (consensus, threads) = (self.consensus, (backup, backfill, self.pruner, self.preloader, volume, archives));
         // Joining waits for the driver's current iteration, which may wait for the disk.
         let ended = tokio::task::spawn_blocking(move || {
             let ended = consensus.stop();
-            pool.close();
             drop(threads);
             ended
         })

@@ -19,6 +19,20 @@ async fn waits_for_a_receipt_or_a_height_end() {
 }
 
 #[tokio::test]
+async fn submissions_are_refused_while_consensus_still_accepts_batches() {
+    let (world, transaction) = (world(4), transfer(1, 0, 1, 9));
+    let id = TransactionId::of(&transaction);
+    world.pool.close();
+    let (mut submitter, mut events) = world.pool.stream(TraceId::default(), Naming::ByNumber);
+    submitter.submit(vec![transaction.clone()]).await.unwrap();
+    assert_eq!(results(&mut events, 1).await, [Err(Rejection::Unavailable)]);
+    let (mut tracker, now) = (Tracker::new(world.pool.clone()), tokio::time::Instant::now());
+    tracker.submit(vec![(id, transaction)], TraceId::default());
+    tracker.wait(now, now).await;
+    assert_eq!(tracker.outcome(&id), Some(&Outcome::Rejected(Rejection::Unavailable)));
+}
+
+#[tokio::test]
 async fn a_request_does_not_wait_for_a_validator() {
     let mut world = world(4);
     world.role.send_replace(Role::Relays);
