@@ -34,8 +34,17 @@ impl Scenario {
 
     /// Returns the finalized height that a node reports.
     pub async fn height(&self, pod: &str) -> Result<u64, ScenarioError> {
+        self.chain_number(pod, "finalizedHeight").await
+    }
+
+    /// Returns the oldest height that a node can serve.
+    pub async fn oldest_height(&self, pod: &str) -> Result<u64, ScenarioError> {
+        self.chain_number(pod, "oldestHeight").await
+    }
+
+    async fn chain_number(&self, pod: &str, field: &str) -> Result<u64, ScenarioError> {
         let chain = self.query(pod, "/v1/chain").await?;
-        chain["finalizedHeight"]
+        chain[field]
             .as_u64()
             .ok_or_else(|| ScenarioError::Unexpected(format!("unexpected response from {pod}: {chain}")))
     }

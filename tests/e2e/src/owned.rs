@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use crate::{
     process::Process,
     scenario::{Scenario, ScenarioError},
-    testbed::{NETWORK, Testbed},
+    testbed::{NETWORK, Testbed, VALIDATORS},
     volume::Volume,
 };
 
@@ -95,6 +95,17 @@ impl OwnedValidator {
     pub async fn node(&self, scenario: &Scenario) -> Result<String, ScenarioError> {
         let validator = scenario.api::<Validator>().get(&self.name).await?;
         Ok(bizra_operator::controllers::validator::replacement::present(&validator).to_owned())
+    }
+
+    /// True if the validator's node is on the same host as a genesis validator's.
+    pub async fn shares_host(&self, scenario: &Scenario) -> Result<bool, ScenarioError> {
+        let host = scenario.host_of(&self.node(scenario).await?).await?;
+        for other in VALIDATORS {
+            if scenario.host_of(other).await? == host {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Waits until the validator is active with its node's key, and that key is replaceable.

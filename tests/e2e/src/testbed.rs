@@ -152,6 +152,11 @@ impl Testbed {
     /// Checks that all validators agree on every block and have every acknowledged transfer, then deletes the
     /// namespace.
     pub async fn finish(self) -> Result<(), ScenarioError> {
+        self.finish_from(0).await
+    }
+
+    /// Like [`Self::finish`], but reads only the blocks from `oldest` on. Their hashes cover the earlier ones.
+    pub async fn finish_from(self, oldest: u64) -> Result<(), ScenarioError> {
         self.scenario.wait_ready(NETWORK, 90).await?;
         self.traffic.abort();
         // Each receipt came from one of the validators, so the highest of their heights covers all receipts.
@@ -163,7 +168,7 @@ impl Testbed {
         for validator in VALIDATORS {
             self.scenario.wait_height(validator, head, 30).await?;
             traffic::check_receipts(&self.traffic, &self.scenario, validator).await?;
-            let blocks = self.scenario.blocks(validator, 0, head).await?;
+            let blocks = self.scenario.blocks(validator, oldest, head).await?;
             let first = first.get_or_insert_with(|| blocks.clone());
             if let Some((other, block)) = first.iter().zip(&blocks).find(|(first, block)| first != block) {
                 let message = format!("{validator} has {block:?}, {} has {other:?}", VALIDATORS[0]);

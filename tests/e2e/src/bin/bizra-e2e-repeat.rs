@@ -181,13 +181,18 @@ async fn repeat(
     let destroys_keys = faults.iter().any(|fault| fault.destroys_keys());
     let adjust: fn(&mut Value) = if destroys_keys { with_owner } else { |_| {} };
     let mut testbed = Testbed::start("repeat", adjust).await?;
-    let owned = match arguments.owned.as_str() {
-        FIFTH if destroys_keys => OwnedValidator::join(&mut testbed, FIFTH).await?,
-        name => OwnedValidator::named(name),
+    let has_fifth = arguments.owned == FIFTH && destroys_keys;
+    let owned = if has_fifth {
+        OwnedValidator::join(&mut testbed, FIFTH).await?
+    } else {
+        OwnedValidator::named(&arguments.owned)
     };
     for round in 0..arguments.repeats.max(POD_KILLED_SAMPLES_MIN) {
         let validator = VALIDATORS[round as usize % VALIDATORS.len()];
         for &fault in faults.iter().filter(|fault| round < fault.repeats(arguments.repeats)) {
+            if has_fifth && matches!(fault, Fault::LinkCut | Fault::PowerLost | Fault::HostReplaced) {
+                separate(&mut testbed, &hosts, &owned).await?;
+            }
             testbed.begin();
             let (downtime, steps) = if fault.destroys_keys() {
                 measure_replacement(&mut testbed, &hosts, fault, &owned).await?
@@ -205,7 +210,29 @@ async fn repeat(
             }
         }
     }
-    testbed.finish().await
+    // On a long chain, a database is rebuilt from a snapshot, so its validator lacks the earlier blocks.
+    let mut oldest = 0;
+    if faults.contains(&Fault::DatabaseDamaged) {
+        for validator in VALIDATORS {
+            oldest = oldest.max(testbed.scenario.oldest_height(validator).await?);
+        }
+    }
+    testbed.finish_from(oldest).await
+}
+
+/// Moves the fifth validator to a host of its own, so that a host fault hits only one validator. The replacement for a
+/// lost host must share another validator's host, and its volume keeps it there.
+async fn separate(testbed: &mut Testbed, hosts: &Hosts, owned: &OwnedValidator) -> Result<(), ScenarioError> {
+    if !owned.shares_host(&testbed.scenario).await? {
+        return Ok(());
+    }
+    testbed.begin();
+    measure_replacement(testbed, hosts, Fault::ClaimDeleted, owned).await?;
+    testbed.end("    moved to the free host").await?;
+    if owned.shares_host(&testbed.scenario).await? {
+        return Err(ScenarioError::Unexpected("the new node shares a host, although one is free".to_owned()));
+    }
+    Ok(())
 }
 
 /// Injects a fault that destroys the node's keys, and measures the time until the validator votes with new ones.
