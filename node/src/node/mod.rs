@@ -246,8 +246,8 @@ impl Node {
             termination = self.upkeep.volume.exhausted() => volume_full = Some(termination),
             () = self.supervisor.failed() => has_task_ended = true,
         }
-        // The pool closes before the connections do. Otherwise a client could be told that its transaction is admitted,
-        // reconnect, and wait for the receipt at a node that has never seen it.
+        // The pool closes before the connections do. Otherwise the node could report a transaction as admitted, and its
+        // client could reconnect and wait for the receipt at a node that has never seen it.
         self.pool.close();
         self.shutdown.send_replace(true);
         let Upkeep { backup, backfill, volume, archives } = self.upkeep;

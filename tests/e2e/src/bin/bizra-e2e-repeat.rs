@@ -220,7 +220,7 @@ async fn repeat(
     testbed.finish_from(oldest).await
 }
 
-/// Moves the fifth validator to a host of its own, so that a host fault hits only one validator. The replacement for a
+/// Moves the fifth validator to a separate host, so that a host fault hits only one validator. The replacement for a
 /// lost host must share another validator's host, and its volume keeps it there.
 async fn separate(testbed: &mut Testbed, hosts: &Hosts, owned: &OwnedValidator) -> Result<(), ScenarioError> {
     if !owned.shares_host(&testbed.scenario).await? {
