@@ -33,7 +33,7 @@ COPY ca-certificates.crt /etc/ssl/certs/
 FROM binaries-${BINARIES:-source} AS binaries
 
 FROM ${BASE_IMAGE}
-ARG VERSION=0.2.0
+ARG VERSION=0.3.0
 LABEL org.opencontainers.image.title="bizra" \
       org.opencontainers.image.description="Operator and node of a Byzantine-fault-tolerant validator network" \
       org.opencontainers.image.licenses="Apache-2.0" \

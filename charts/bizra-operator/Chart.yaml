@@ -2,8 +2,8 @@ apiVersion: v2
 name: bizra-operator
 description: A Kubernetes operator for BIZRA, a Byzantine fault-tolerant validator network.
 type: application
-version: 0.2.0
-appVersion: 0.2.0
+version: 0.3.0
+appVersion: 0.3.0
 kubeVersion: ">=1.31.0-0"
 keywords: [blockchain, consensus, operator]
 annotations:
