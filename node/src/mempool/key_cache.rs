@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ahash::RandomState;
+use bizra_signatures::{Key, Keys};
 use bizra_transaction::Address;
 use curve25519_dalek::edwards::{CompressedEdwardsY, EdwardsPoint};
 use hashbrown::HashTable;
@@ -18,9 +19,6 @@ use super::relaying::Role;
 use crate::background::{self, Periodic};
 use crate::state::LedgerReader;
 use crate::storage::StorageError;
-
-/// An encoded key and its point.
-pub(super) type Key = ([u8; 32], EdwardsPoint);
 
 /// The memory of one key, with its share of the index.
 const KEY_BYTES: u64 = size_of::<Key>() as u64 + 12;
@@ -85,23 +83,6 @@ impl KeyCache {
         (hash, self.shards[(hash >> 32) as usize % SHARDS].lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    pub(super) fn get(&self, key: &[u8; 32]) -> Option<EdwardsPoint> {
-        let (hash, shard) = self.shard(key);
-        let place = shard.index.find(hash, |place| shard.keys[*place as usize].0 == *key)?;
-        Some(shard.keys[*place as usize].1)
-    }
-
-    /// Offers keys that have made valid signatures.
-    pub(super) fn offer(&self, keys: &[Key]) {
-        let ledger = self.ledger.as_ref().filter(|_| !keys.is_empty());
-        let have_accounts = ledger.map(|ledger| ledger.are_cached(keys.iter().map(|(key, _)| key)));
-        for (place, key) in keys.iter().enumerate() {
-            if have_accounts.as_ref().is_none_or(|have| have[place]) {
-                self.insert(key);
-            }
-        }
-    }
-
     fn insert(&self, key: &Key) {
         let (hash, mut shard) = self.shard(&key.0);
         let Shard { index, keys, oldest } = &mut *shard;
@@ -139,6 +120,24 @@ impl KeyCache {
             }
         }
         Ok(addresses.get(PRELOAD_STEP).copied())
+    }
+}
+
+impl Keys for KeyCache {
+    fn get(&self, key: &[u8; 32]) -> Option<EdwardsPoint> {
+        let (hash, shard) = self.shard(key);
+        let place = shard.index.find(hash, |place| shard.keys[*place as usize].0 == *key)?;
+        Some(shard.keys[*place as usize].1)
+    }
+
+    fn offer(&self, keys: &[Key]) {
+        let ledger = self.ledger.as_ref().filter(|_| !keys.is_empty());
+        let have_accounts = ledger.map(|ledger| ledger.are_cached(keys.iter().map(|(key, _)| key)));
+        for (place, key) in keys.iter().enumerate() {
+            if have_accounts.as_ref().is_none_or(|have| have[place]) {
+                self.insert(key);
+            }
+        }
     }
 }
 
