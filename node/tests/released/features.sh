@@ -57,14 +57,20 @@ JSON
     queries+=("/v1/accounts/$minter/keys" /v1/assets/{1,2} /v1/assets/{1,2}/holdings/{"$owner","$other"})
 }
 
+# create_payer KEY: creates an account with 100 base units each of the coin and of asset 1.
+create_payer() {
+    local payer
+    payer=$("$node" keygen --out "$1")
+    apply tx send --to "$payer" --amount 100
+    apply tx send --to "$payer" --amount 100 --asset 1
+}
+
 # Each SDK pays the owner twice from a new account, which has 100 base units each of the coin and of asset 1. The
 # payment "paid" (5 of the coin) is applied. The payer exits before it sends "open" (7 of asset 1, memo "März").
 record_journals() {
-    local sdk payer rest=http://127.0.0.1:27902
+    local sdk rest=http://127.0.0.1:27902
     for sdk in rust python typescript; do
-        payer=$("$node" keygen --out $sdk.key)
-        apply tx send --to "$payer" --amount 100
-        apply tx send --to "$payer" --amount 100 --asset 1
+        create_payer $sdk.key
         files+=("$sdk".{key,jsonl})
     done
     ./payer "$BIZRA_NODE" "$owner"
@@ -73,7 +79,7 @@ record_journals() {
 }
 
 record_offline_files() {
-    mkdir expected
+    mkdir -p expected
     "$node" proof export "$swap" >receipt.json
     "$node" proof validators --genesis genesis.json >validators.json
     "$node" proof links >links.txt

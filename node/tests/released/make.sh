@@ -7,7 +7,8 @@
 #   NAME.sql.gz   a dump of the PostgreSQL read model, if PROJECTION names the `bizra-projection` of the same version
 #
 # From b9989e2c on, pass CHECKOUT: a clone of that version, in which `cargo build --release -p bizra-node` has built
-# NODE. The archive then also has the files that features.sh lists.
+# NODE. The archive then also has the files that features.sh lists, and from d0957b77 on, those that stores.sh lists.
+# These steps need jq, npm and sqlite3.
 #
 # BIZRA_POSTGRES is the directory of PostgreSQL's binaries.
 set -euo pipefail
@@ -19,13 +20,14 @@ work=$(mktemp -d)
 database=$(mktemp -d)
 devnet=
 projecting=
+paying=
 nodes=
 stop() {
     local process
-    for process in $projecting $nodes $devnet; do
+    for process in $projecting $paying $nodes $devnet; do
         { kill "$process"; wait "$process"; } || true
     done
-    devnet='' projecting='' nodes=''
+    devnet='' projecting='' paying='' nodes=''
 }
 # PostgreSQL refuses to run as root.
 postgres() {
@@ -36,6 +38,7 @@ postgres() {
 trap 'stop; [[ ! -f $database/data/postmaster.pid ]] || postgres pg_ctl stop; rm -r "$work" "$database"' EXIT
 cd "$work"
 export BIZRA_NODE=http://127.0.0.1:27901
+postgres_url=postgres://bizra@127.0.0.1:27910/postgres
 
 start() {
     # The loop below must not find the line of the previous start.
@@ -57,19 +60,20 @@ answer() {
     curl --silent --show-error --fail "http://127.0.0.1:27902$1"
     comma=,
 }
-# dump_read_model HEIGHT: projects the chain up to at least this height and prints the database.
-dump_read_model() {
-    local url=postgres://bizra@127.0.0.1:27910/postgres
+start_postgres() {
     [[ $(id -u) -ne 0 ]] || chown 65534 "$database"
     postgres initdb --username bizra --auth trust --encoding UTF8 --locale C
     postgres pg_ctl start --options "-p 27910 -c listen_addresses=127.0.0.1 -c unix_socket_directories=$database"
-    "$projection" postgres --node "$BIZRA_NODE" --genesis genesis.json --database "$url" --monitoring 127.0.0.1:27911 2>projection.log &
+}
+# dump_read_model HEIGHT: projects the chain up to at least this height and prints the database.
+dump_read_model() {
+    "$projection" postgres --node "$BIZRA_NODE" --genesis genesis.json --database "$postgres_url" --monitoring 127.0.0.1:27911 2>projection.log &
     projecting=$!
-    until [[ $("$BIZRA_POSTGRES/psql" "$url" -Atc "SELECT height >= $1 FROM bizra.watermark" 2>/dev/null) == t ]]; do
+    until [[ $("$BIZRA_POSTGRES/psql" "$postgres_url" -Atc "SELECT height >= $1 FROM bizra.watermark" 2>/dev/null) == t ]]; do
         kill -0 "$projecting" || { cat projection.log >&2; exit 1; }
         sleep 0.1
     done
-    "$BIZRA_POSTGRES/pg_dump" --no-owner "$url"
+    "$BIZRA_POSTGRES/pg_dump" --no-owner "$postgres_url"
 }
 
 # The queries to record, and the files to archive. A devnet creates its other files at every start.
@@ -77,7 +81,13 @@ queries=()
 files=(genesis.json owner.key v0/{database,signer,snapshots})
 # shellcheck source-path=SCRIPTDIR source=features.sh
 . "$here/features.sh"
+# shellcheck source-path=SCRIPTDIR source=stores.sh
+. "$here/stores.sh"
+# Payouts, wallet stores and capacity votes came with the same release.
+has_stores=
+if [[ -n $checkout ]] && "$node" payout --help &>/dev/null; then has_stores=1; fi
 [[ -z $checkout ]] || build_payers
+[[ -z $projection ]] || start_postgres
 
 owner=$("$node" keygen --out owner.key)
 other=$("$node" keygen --out other.key)
@@ -92,9 +102,13 @@ submit stake release 9999
 submit stake release 500
 load 120 60
 [[ -z $checkout ]] || record_assets
+[[ -z $has_stores ]] || record_capacity_vote
+[[ -z $has_stores ]] || record_finished_payments
 # After a restart, the database has both tables and a write-ahead log.
 stop
+[[ -z $has_stores ]] || record_open_payments
 start
+[[ -z $has_stores ]] || record_unnoticed_payments
 # A burst produces batches that are large enough for body files.
 load 300 20000
 submit tx send --to "$other" --amount 7 --memo 'after the restart'
@@ -107,6 +121,7 @@ height=$(curl --silent --show-error --fail http://127.0.0.1:27902/v1/chain | sed
     answer "/v1/accounts/$owner?height=$height"
     answer "/v1/accounts/$other?height=$height"
     answer "/v1/validators/$owner?height=$height"
+    [[ -z $has_stores ]] || answer_pending_vote
     answer "/v1/validator-sets/$((height / 32))"
     answer "/v1/checkpoints/$((height / 32 * 32))"
     answer "/v1/blocks/$height"

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { chown, mkdtemp, rm } from 'node:fs/promises';
+import { chown, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -14,6 +14,7 @@ import pg from 'pg';
 import { sqlTests } from '../devnet/stores.mjs';
 import { openBank, until } from '../support/accounts.mjs';
 import { startDevnet } from '../support/devnet.mjs';
+import { assertCompletedOnce, startReleased, WITH_STORES } from '../support/released.mjs';
 
 /** PostgreSQL refuses to run as root. */
 const USER = process.getuid() === 0 ? { uid: 65534, gid: 65534 } : {};
@@ -75,4 +76,15 @@ test('PostgreSQL', { concurrency: true, timeout: 300_000 }, async (t) => {
       assert.doesNotMatch(inspect(error), /secret/);
     }
   });
+});
+
+test('the open payment of a released PostgreSQL store is completed exactly once', { timeout: 300_000 }, async (t) => {
+  const devnet = await startReleased(t, WITH_STORES);
+  const { location } = await startPostgres(t);
+  const admin = new pg.Client(location);
+  await admin.connect();
+  await admin.query(await readFile(join(devnet.dir, 'stores/postgres.sql'), 'utf8'));
+  await admin.end();
+
+  await assertCompletedOnce(devnet, 'stores/typescript-postgres.key', () => ({ store: openStore(location) }));
 });
