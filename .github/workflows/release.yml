@@ -19,6 +19,7 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/setup
+      - run: scripts/cargo-deny.sh advisories
       - uses: docker/setup-buildx-action@v3
       - run: |
           mkdir dist
