@@ -1,4 +1,5 @@
 //! Signatures whose verdicts follow from their construction. They are the same in every run.
+#![allow(clippy::unwrap_used)]
 
 use curve25519_dalek::constants::EIGHT_TORSION;
 use curve25519_dalek::edwards::EdwardsPoint;

@@ -1,4 +1,5 @@
 //! Every test states its verdicts, so all backends that pass agree with each other.
+#![allow(clippy::unwrap_used)]
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
