@@ -4,7 +4,7 @@
 mod assets;
 mod backup;
 mod peering;
-mod rest;
+pub mod rest;
 mod restart;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -16,7 +16,7 @@ use bizra_driver::wire::PeerMessage;
 use bizra_ledger::Payload;
 use bizra_node::api::read_transaction;
 use bizra_node::configuration::LoadedGenesis;
-use bizra_node::event_store::{BlockRecord, EventFilter, Position};
+use bizra_node::event_store::{BlockRecord, Cursor, EventFilter, Position};
 use bizra_node::identity::CertificateAuthority;
 use bizra_node::identity::certificates::dns_names;
 use bizra_node::mempool::PayloadVerifier;
@@ -208,7 +208,7 @@ fn batch(data: &[u8]) {
     }
 }
 
-/// Event records, whose encoding must be canonical, and the positions and filters that clients send.
+/// Event records, whose encoding must be canonical, and the positions, cursors and filters that clients send.
 fn event_record(data: &[u8]) {
     if let Some(record) = BlockRecord::decode(data) {
         assert_eq!(record.encode(), data, "two encodings of one record");
@@ -216,6 +216,9 @@ fn event_record(data: &[u8]) {
     if let Ok(text) = std::str::from_utf8(data) {
         if let Ok(position) = text.parse::<Position>() {
             assert_eq!(position.to_string().parse(), Ok(position), "a position does not round-trip");
+        }
+        if let Ok(cursor) = text.parse::<Cursor>() {
+            assert_eq!(cursor.to_string().parse(), Ok(cursor), "a cursor does not round-trip");
         }
         let _ = EventFilter::from_names(text.split(','));
     }

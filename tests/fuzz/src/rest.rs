@@ -1,11 +1,11 @@
 //! Fuzzes complete REST requests (path, query and body) against the node's router and an empty ledger.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use axum::Router;
-use axum::body::Body;
-use axum::http::{Method, Request, StatusCode, Uri};
+use axum::body::{Body, to_bytes};
+use axum::http::{Method, Request, Response, StatusCode, Uri};
 use bizra_node::api::{Gateway, GatewayMetrics, router};
 use bizra_node::block_store::BlockStore;
 use bizra_node::event_store;
@@ -25,6 +25,8 @@ use tower_service::Service as _;
 /// Timeout that cancels requests that wait for finality.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(20);
 
+static EDGE: LazyLock<Edge> = LazyLock::new(|| edge().expect("an empty node can be created"));
+
 struct Edge {
     runtime: Runtime,
     router: Router,
@@ -33,24 +35,40 @@ struct Edge {
     _folder: tempfile::TempDir,
 }
 
-/// The first line is the path and query. The rest, if any, is the body of a POST. No request may cause an internal
-/// server error.
+/// No request may cause an internal server error.
 pub(crate) fn request(data: &[u8]) {
-    static EDGE: OnceLock<Edge> = OnceLock::new();
-    let edge = EDGE.get_or_init(|| edge().expect("an empty node can be created"));
-    let (line, body) = data.iter().position(|byte| *byte == b'\n').map_or((data, &[][..]), |end| {
-        let (line, rest) = data.split_at(end);
-        (line, rest.get(1..).unwrap_or_default())
-    });
-    let Ok(uri) = Uri::try_from(line) else { return };
+    let status = parse(data).and_then(status);
+    assert_ne!(status, Some(StatusCode::INTERNAL_SERVER_ERROR), "a request caused an internal server error");
+}
+
+/// The first line of an input is the path and query. The rest, if any, is the body of a POST.
+pub fn parse(data: &[u8]) -> Option<Request<Body>> {
+    let mut parts = data.splitn(2, |byte| *byte == b'\n');
+    let uri = Uri::try_from(parts.next()?).ok()?;
+    let body = parts.next().unwrap_or_default();
+
     let mut request = Request::new(Body::from(body.to_vec()));
     *request.method_mut() = if body.is_empty() { Method::GET } else { Method::POST };
     *request.uri_mut() = uri;
-    let mut router = edge.router.clone();
-    let answer = edge.runtime.block_on(async { tokio::time::timeout(REQUEST_TIMEOUT, router.call(request)).await });
-    if let Ok(Ok(response)) = answer {
-        assert_ne!(response.status(), StatusCode::INTERNAL_SERVER_ERROR, "a request caused an internal server error");
-    }
+    Some(request)
+}
+
+/// The status of the response, or `None` if the request is still waiting at its timeout.
+pub fn status(request: Request<Body>) -> Option<StatusCode> {
+    let response = async { tokio::time::timeout(REQUEST_TIMEOUT, respond(request)).await };
+    EDGE.runtime.block_on(response).ok().map(|response| response.status())
+}
+
+/// The OpenAPI document that the router serves.
+pub fn document() -> serde_json::Value {
+    let request = parse(b"/v1/openapi.json").expect("the path is valid");
+    let body = EDGE.runtime.block_on(async { to_bytes(respond(request).await.into_body(), usize::MAX).await });
+    serde_json::from_slice(&body.expect("the body is in memory")).expect("the document is JSON")
+}
+
+async fn respond(request: Request<Body>) -> Response<Body> {
+    let Ok(response) = EDGE.router.clone().call(request).await;
+    response
 }
 
 fn edge() -> Result<Edge, Box<dyn std::error::Error>> {

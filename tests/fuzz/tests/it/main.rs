@@ -1,3 +1,4 @@
-//! Replays the fuzz corpus.
+//! Replays the fuzz corpus, and checks what it reaches.
 
 mod corpus;
+mod coverage;
