@@ -79,6 +79,12 @@ impl Currency {
             return Err("a payment cannot be negative; correct the amount, or delete the row".to_owned());
         }
         let (number, written_unit) = self.split(cell.strip_prefix('+').unwrap_or(cell));
+        if is_digits(written_unit) {
+            return Err(format!(
+                "{written_unit} can be the asset's code or part of the number; write the number without spaces or a \
+                 code, and pass --unit"
+            ));
+        }
         let (number, mark) = normalize(number, mark)?;
         let decimals = match self.unit(unit, written_unit)? {
             Some(Unit::Base) if number.contains('.') => {
@@ -96,8 +102,8 @@ impl Currency {
 
     /// Separates the number from the unit before or after it.
     fn split<'a>(&self, cell: &'a str) -> (&'a str, &'a str) {
-        // A code can contain digits. If it has nothing else, it cannot be told from a group of thousands.
-        let is_code = |word: &str| word.eq_ignore_ascii_case(&self.code()) && !is_digits(word);
+        // A code can contain digits.
+        let is_code = |word: &str| word.eq_ignore_ascii_case(&self.code());
         if let Some((number, code)) = cell.rsplit_once(char::is_whitespace).filter(|(_, word)| is_code(word)) {
             return (number.trim(), code);
         }
@@ -151,3 +157,7 @@ pub(super) fn is_scientific(text: &str) -> bool {
         is_marked && mantissa.splitn(2, ['.', ',']).all(is_digits) && is_digits(exponent.trim_start_matches(['+', '-']))
     })
 }
+
+#[cfg(test)]
+#[path = "amount_tests.rs"]
+mod tests;
