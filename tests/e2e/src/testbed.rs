@@ -7,7 +7,7 @@ use bizra_operator::{
     api::{BizraNode, Network},
     domain::conditions::find,
 };
-use bizra_test_support::payer::Payer;
+use bizra_test_support::{limits::HALTED_AFTER, payer::Payer};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     ResourceExt as _,
@@ -22,9 +22,6 @@ use crate::{
     scenario::{Scenario, ScenarioError, small_network},
     traffic,
 };
-
-/// A chain without a new block for this long is halted. `make e2e-repeat` enforces tighter limits.
-pub const HALTED_AFTER: Duration = Duration::from_mins(1);
 
 /// Maximum number of consecutive views without a block. A validator that is down loses its own views, one in four, and
 /// a busy machine adds timeouts.

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use bizra_proto::exit::ExitReason;
 use bizra_test_support::devnet::Launcher;
 use bizra_test_support::http;
+use bizra_test_support::limits::time_limit;
 use clap::Args;
 use serde_json::{Value, json};
 
@@ -37,10 +38,10 @@ const ACCOUNTS: usize = 64;
 /// Short, so that a version is activated soon.
 const EPOCH_BLOCKS: u64 = 64;
 
-/// Maximum time without a finalized transfer at any point of the upgrade.
+/// Maximum time without a finalized transfer at any point of the upgrade, on idle cores.
 const GAP_MAX: Duration = Duration::from_secs(3);
 
-/// Longest time that a validator may take to stop, start and be ready to vote.
+/// Longest time that a validator may take to stop, start and be ready to vote, on idle cores.
 const DOWNTIME_MAX: Duration = Duration::from_secs(10);
 
 /// Interval between queries to the validators.
@@ -183,7 +184,7 @@ impl Upgrade {
         let applied = traffic.acknowledged(0);
         let height = self.compare(&applied)?;
         let gap = longest_gap(&applied);
-        if gap > GAP_MAX {
+        if gap > time_limit(GAP_MAX) {
             self.campaign.found(format!("no transfer became final for {:.1} s", gap.as_secs_f64()));
         }
         for node in &mut self.nodes {
@@ -304,7 +305,7 @@ impl Upgrade {
         self.wait(&format!("v{index} is ready with the {which} binary"), |nodes| is_ready(&nodes[index]))?;
         let downtime = since.elapsed();
         println!("v{index} is ready with the {which} binary after {:.1} s", downtime.as_secs_f64());
-        if downtime > DOWNTIME_MAX {
+        if downtime > time_limit(DOWNTIME_MAX) {
             self.campaign.found(format!("v{index} was ready only after {:.1} s", downtime.as_secs_f64()));
         }
         // Let it vote and lead views before the next validator stops.

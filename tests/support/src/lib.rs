@@ -4,6 +4,7 @@
 pub mod certificates;
 pub mod devnet;
 pub mod http;
+pub mod limits;
 pub mod manual;
 mod metrics;
 pub mod pairs;

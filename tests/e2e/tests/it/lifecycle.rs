@@ -11,7 +11,7 @@ use bizra_e2e::{
     hosts::{Fault, Hosts},
     operator,
     scenario::{Scenario, ScenarioError, hang_limit, small_network},
-    testbed::{HALTED_AFTER, NETWORK},
+    testbed::NETWORK,
     traffic,
 };
 use bizra_test_kubernetes::incidents::{
@@ -21,7 +21,7 @@ use bizra_test_kubernetes::incidents::{
     operations::{CRASHING, GOOD_TAGS, Operation, Role, Sequence},
     webhook::MIRROR,
 };
-use bizra_test_support::payer::Payer;
+use bizra_test_support::{limits::HALTED_AFTER, payer::Payer};
 use futures::FutureExt as _;
 use k8s_openapi::api::core::v1::Node;
 use kube::{Api, ResourceExt as _, api::ListParams};

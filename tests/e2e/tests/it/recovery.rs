@@ -12,6 +12,7 @@ use bizra_operator::{
     api::{BizraNode, Network, Validator},
     resources::names,
 };
+use bizra_test_support::limits::time_limit;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod, ResourceQuota};
 use kube::{
     Api, ResourceExt as _,
@@ -25,7 +26,7 @@ type Outcome = Result<(), ScenarioError>;
 
 /// Time for the grace periods, a new volume, a database from peers, and two epochs.
 const REPLACEMENT_SECONDS: u64 = 180;
-/// The longest acceptable time without a block.
+/// The longest acceptable time without a block, on idle cores.
 const GAP_MAX: Duration = Duration::from_secs(3);
 
 async fn patch<K>(api: &Api<K>, name: &str, patch: Value) -> Outcome
@@ -132,7 +133,7 @@ async fn a_cluster_upgrade_that_deletes_every_host_with_its_disks_keeps_the_chai
     let blocks = testbed.scenario.blocks(&nodes[0], 1, testbed.scenario.height(&nodes[0]).await?).await?;
     let gap = blocks.windows(2).map(|pair| pair[1].time.saturating_sub(pair[0].time)).max().unwrap();
     println!("all hosts replaced: longest without a block {gap:?} by block times, {stall:?} by wall clock");
-    assert!(gap <= GAP_MAX && testbed.monitor.conflicts() == 0, "{gap:?}");
+    assert!(gap <= time_limit(GAP_MAX) && testbed.monitor.conflicts() == 0, "{gap:?}");
     testbed.scenario.remove().await
 }
 

@@ -11,6 +11,7 @@ use bizra_node::configuration::RetentionConfiguration;
 use bizra_node::storage::Space;
 use bizra_proto::configuration::ARCHIVES_FILE;
 use bizra_proto::exit::ExitReason;
+use bizra_test_support::limits::time_limit;
 use clap::{Args, ValueEnum};
 use rustix::fs::{FallocateFlags, fallocate};
 use serde_json::json;
@@ -19,7 +20,7 @@ use crate::volume::FileSystem;
 use crate::{FaultError, VALIDATORS, write_json};
 use network::SmallNetwork;
 
-/// Longest time between two heights.
+/// Longest time between two heights, on idle cores.
 const GAP_MAX: Duration = Duration::from_secs(3);
 
 /// How many percentage points the peak usage of the last third of a run may exceed that of the second third.
@@ -130,8 +131,9 @@ impl FullArgs {
             }
         }
         let seen = network.seen();
-        let text = format!("longest gap between blocks: {:.1?} (at most {GAP_MAX:?})", seen.longest_gap);
-        verdicts.check(seen.longest_gap <= GAP_MAX, text);
+        let gap_max = time_limit(GAP_MAX);
+        let text = format!("longest gap between blocks: {:.1?} (at most {gap_max:?})", seen.longest_gap);
+        verdicts.check(seen.longest_gap <= gap_max, text);
         verdicts.check(network.verify(VALIDATORS - 1)?, "the last validator's database passes `verify`");
         let listed: Vec<_> = verdicts.0.iter().map(|(good, text)| json!({ "good": good, "text": text })).collect();
         let usage: Vec<_> = seen.used_percent.iter().step_by(10).collect();

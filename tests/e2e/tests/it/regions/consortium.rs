@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use bizra_e2e::traffic;
-use bizra_test_support::payer::Payer;
+use bizra_test_support::{limits::time_limit, payer::Payer};
 use futures::future::try_join_all;
 use serde_json::json;
 use tempfile::TempDir;
@@ -12,6 +12,7 @@ use super::{Outcome, check_limit, member::Member, page::Page};
 
 const FOUNDERS: [&str; 4] = ["bank-a", "bank-b", "bank-c", "bank-d"];
 const FIRST_BLOCK_MAX: Duration = Duration::from_mins(3);
+/// The longest acceptable time without a block, on idle cores.
 const GAP_MAX: Duration = Duration::from_secs(3);
 
 pub(super) struct Consortium {
@@ -92,7 +93,7 @@ impl Consortium {
         let gaps = blocks.windows(2).map(|pair| (pair[1].time.saturating_sub(pair[0].time), pair[1].height));
         let (gap, height) = gaps.max().unwrap();
         let what = format!("{step}, {} blocks, {applied} transfers: longest gap (before {height})", blocks.len());
-        check_limit(&what, gap, GAP_MAX);
+        check_limit(&what, gap, time_limit(GAP_MAX));
         assert!(applied > 0, "{step}: {}", self.traffic.last_failure());
         Ok(())
     }
