@@ -59,7 +59,7 @@ test-system: ## Run the tests that need root: the cluster, the services and disk
 	@tests/run.sh system
 
 .PHONY: test-all
-test-all: ## Run the slow tests of SHARD=name, or of every shard (hours); `tests/run.sh shards` lists the names
+test-all: ## Run the slow tests of SHARD=name, or of every shard (hours); `tests/run.sh affected COMMIT` lists those that a change needs
 	@tests/run.sh all
 
 .PHONY: lint
@@ -277,6 +277,7 @@ crash-campaign: setup ## Inject a fault at every step of the operator on a real 
 .PHONY: lifecycle
 lifecycle: setup ## Take SEEDS=20 networks through OPERATIONS=100 random incidents each, JOBS=6 at a time, on a real API server and scheduler; SEED=n replays one
 	@scripts/step.sh build-campaign scripts/programs.sh bizra-crash-campaign
+	@echo "the first seed is $(or $(SEED),1)"
 	@tests/with.sh control-plane -- $(BIN)/bizra-crash-campaign lifecycle --first-seed $(or $(SEED),1) \
 		--seeds $(or $(SEEDS),$(if $(SEED),1,20)) --operations $(or $(OPERATIONS),100) --jobs $(or $(JOBS),6)
 
@@ -307,10 +308,10 @@ faults-node: binaries ## Test real validators with KILLS=300 kills, CUTS=100 pow
 		$(if $(RATE),--rate $(RATE)) $(if $(SEED),--seed $(SEED))
 
 .PHONY: soak
-soak: build-dist ## Run VALIDATORS=4 with ACCOUNTS=1000000 for MINUTES=30 at RATE=n and check for losses and slowdowns; MODE=fit|archive|default|undersized|foreign fills file systems of SIZE=1024 MiB instead; JSON in target/soak/
+soak: build-dist ## Run VALIDATORS=4 with ACCOUNTS=1000000 for MINUTES=30 at RATE=n and check for losses and slowdowns; MODE=fit|archive|default|undersized|foreign fills file systems of SIZE=1024 MiB instead, TIMES=10 over; JSON in target/soak/
 	@scripts/step.sh build-faults $(BUILD_DIST) --bin bizra-faults
 ifdef MODE
-	@tests/faults/full.sh $(DIST) --mode $(MODE) $(if $(SIZE),--size $(SIZE)) $(if $(RATE),--rate $(RATE))
+	@tests/faults/full.sh $(DIST) --mode $(MODE) $(if $(SIZE),--size $(SIZE)) $(if $(TIMES),--times $(TIMES)) $(if $(RATE),--rate $(RATE))
 else
 	@$(DIST)/bizra-faults soak --node $(DIST)/bizra-node --minutes $(or $(MINUTES),30) $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) \
 		$(if $(RATE),--rate $(RATE)) $(if $(VALIDATORS),--validators $(VALIDATORS)) $(if $(SIGN_LIVE),--sign-live)
@@ -323,7 +324,7 @@ flood: build-dist ## Flood validators with hostile clients and peers at RATE=300
 
 .PHONY: catch-up
 catch-up: setup ## Cut a member's half-used link of MBITS="10 100" for 15 s, and measure the time and traffic of its catch-up
-	@BIZRA_LINK_MBITS="$(or $(MBITS),10 100)" tests/cargo-test.sh --package bizra-node --tests -- --ignored --nocapture bandwidth::
+	@BIZRA_IDLE_CORES=1 BIZRA_LINK_MBITS="$(or $(MBITS),10 100)" tests/cargo-test.sh --package bizra-node --tests -- --ignored --nocapture bandwidth::
 
 .PHONY: mutate-crs
 mutate-crs: setup ## Edit every field of every resource TRANSITIONS=2000 times on a real API server; SEED=n replays a run; JSON in target/mutate/

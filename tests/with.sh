@@ -39,6 +39,7 @@ while [[ $1 != -- ]]; do
             provide BIZRA_NODEJS tests/nodejs.sh
             export PATH=$BIZRA_NODEJS:$PATH
             ;;
+        typescript) "$root/tests/with.sh" nodejs -- "$root/tests/npm.sh" build ;;
         python) provide BIZRA_PYTHON_PATH sdk/python/test.sh environment ;;
         browser) "$root/scripts/packages.sh" "$root/tests/packages-all.txt" ;;
         released-node) provide BIZRA_PREVIOUS_NODE scripts/released.sh b9989e2c ;;

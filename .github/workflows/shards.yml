@@ -35,6 +35,8 @@ jobs:
       - run: make test-all SHARD="$SHARD"
         env:
           SHARD: ${{ matrix.shard }}
+          # Each job has its own machine, so the time limits apply.
+          BIZRA_IDLE_CORES: "1"
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

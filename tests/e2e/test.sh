@@ -3,7 +3,8 @@
 #
 #   ordinary      the scenarios that `make test-system` runs (default); arguments select tests by name
 #   all           every scenario; with BIZRA_E2E_LONG=1, the long faults last five minutes
-#   pages         the commands of the installation page and the README
+#   slow          the scenarios that `ordinary` omits
+#   pages         the commands of the installation and upgrade pages
 #   alerts        networks that Prometheus and Alertmanager watch, first for QUIET=60 minutes without a fault
 #   restore       chains that are restored from their backups, after a drill and in a new cluster
 #   repeat        each fault several times, with a table of recovery times; arguments go to bizra-e2e-repeat
@@ -15,11 +16,13 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . scripts/on-exit.sh
 mode=ordinary
 case ${1:-} in
-    ordinary | all | pages | alerts | restore | repeat | installation)
+    ordinary | all | slow | pages | alerts | restore | repeat | installation)
         mode=$1
         shift
         ;;
 esac
+ignored=--include-ignored
+[[ $mode != slow && $mode != pages ]] || ignored=--ignored
 cluster=${CLUSTER:-embedded}
 bin=${CARGO_TARGET_DIR:-$PWD/target}/debug
 if [[ $mode == alerts ]]; then
@@ -42,7 +45,7 @@ tools=() as_root=() logs='' ran_before=no
 # The scenarios signal the embedded cluster's processes and change its volumes and links.
 [[ $cluster != embedded ]] || tools=(postgres kafka) as_root=(--as-root)
 # A runbook derives owner keys with the operator's command line.
-[[ $mode != all ]] || tools+=(bizra-operator)
+[[ $mode != all && $mode != slow ]] || tools+=(bizra-operator)
 [[ $mode != alerts ]] || tools+=(alertmanager prometheus-kubernetes)
 
 finish() {
@@ -67,9 +70,9 @@ start_cluster() {
     # Tests call the cluster's own program, which does not know the cache.
     BIZRA_CLUSTER_DIR=${BIZRA_CLUSTER_DIR:-${BIZRA_CACHE:-$HOME/.cache/bizra}/cluster/run}
     export BIZRA_CLUSTER_BIN BIZRA_CLUSTER_DIR PATH=$PATH:$BIZRA_CLUSTER_BIN
-    [[ $mode == all ]] || return 0
+    [[ $mode == all || $mode == slow ]] || return 0
     # The scenarios run as root and must not compile anything, so their images are loaded here.
-    selected=$(TEST_LIST=1 tests/cargo-test.sh --test e2e -- --include-ignored "${filters[@]}")
+    selected=$(TEST_LIST=1 tests/cargo-test.sh --test e2e -- "$ignored" "${filters[@]}")
     [[ $selected != *' gateway::'* ]] || tests/e2e/gateway-image.sh
     [[ $selected != *' rollback::'* ]] || scripts/step.sh build-released-image tests/e2e/released-image.sh 072e8a8
 }
@@ -104,13 +107,13 @@ if [[ $mode == ordinary && $# -eq 0 ]]; then
 elif [[ $mode == ordinary ]]; then
     run_scenarios 1 --nocapture "${filters[@]}"
 elif [[ $mode != pages ]]; then
-    run_scenarios 1 --nocapture --include-ignored "${filters[@]}"
+    run_scenarios 1 --nocapture "$ignored" "${filters[@]}"
 fi
 # These uninstall the operator and remove the cluster, so they come last, and only on a cluster that was started for this run.
 if [[ $mode != alerts && $mode != installation && $cluster == embedded && -z ${BIZRA_CLUSTER_FAMILY:-} && $ran_before == no && $# -eq 0 ]]; then
     # The other modules' tests are ignored. They are named here so that the summary lists them as skipped.
     pages=(install_page:: readme:: alerts:: backup:: dashboards:: installation:: regions::)
-    [[ $mode == ordinary ]] || pages=(install_page:: readme:: --include-ignored)
+    [[ $mode == ordinary ]] || pages=(install_page:: readme:: "$ignored")
     tests/with.sh -- tests/cargo-test.sh --test e2e -- --test-threads 1 --nocapture "${pages[@]}" || status=$?
 fi
 if [[ -n $logs ]]; then

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 /// Programs that every machine has.
-const ORDINARY: [&str; 49] = [
+const ORDINARY: [&str; 50] = [
     "awk",
     "basename",
     "bash",
@@ -57,6 +57,7 @@ const ORDINARY: [&str; 49] = [
     "true",
     "umount",
     "uname",
+    "uniq",
     "wc",
     "xargs",
 ];

@@ -1,21 +1,12 @@
 //! The test runner reports progress and skipped tests, and `make test-all` resumes.
 
-use std::fs;
-
 use bizra_script_tests::Machine;
 
-/// A machine on which both suites consist of these steps.
+use crate::suites::{commit, with_suites};
+
+/// A machine on which `make test` and the shard `one` consist of these steps.
 fn with_steps(steps: &str) -> Machine {
-    let machine = Machine::complete().unwrap();
-    let suites = format!(
-        "tools_fast() {{ :; }}\nbuild_fast() {{ :; }}\nsuite_fast() {{\n{steps}\n}}\nshard_one() {{ suite_fast; }}\n"
-    );
-    fs::write(machine.checkout().join("tests/suites.sh"), suites).unwrap();
-    for script in ["scripts/check.sh", "scripts/setup.sh"] {
-        fs::write(machine.checkout().join(script), "#!/bin/bash\n").unwrap();
-    }
-    machine.install("git", r"[[ $1 == describe ]] && echo 0123abcd || printf 'Makefile\0'").unwrap();
-    machine
+    with_suites(&format!("suite_fast() {{\n{steps}\n}}\nshard_one() {{ suite_fast; }}"), "")
 }
 
 /// A step that prints what a test program with one passed and one ignored test prints.
@@ -64,9 +55,7 @@ fn the_complete_suite_repeats_only_steps_that_have_not_passed_with_these_sources
     let result = machine.run("make test-all").unwrap();
     assert!(result.succeeded && result.output.contains("2 passed, 0 failed"), "{}", result.output);
     assert!(machine.run("echo '# changed' >>Makefile && make test-all").unwrap().succeeded);
-    let mut calls = machine.calls();
-    calls.retain(|call| !call.starts_with("git "));
-    assert_eq!(calls, ["first ", "second ", "second ", "first ", "second "]);
+    assert_eq!(machine.calls(), ["first ", "second ", "second ", "first ", "second "]);
 }
 
 #[test]
@@ -81,21 +70,56 @@ fn selected_steps_count_toward_the_complete_suite() {
     assert!(result.succeeded && result.output.contains("STEPS omits: e2e-ipv6\n"), "{}", result.output);
     let result = machine.run("make test-all STEPS='e2e-.*'").unwrap();
     assert!(result.output.contains("2 passed") && !result.output.contains("omits"), "{}", result.output);
-    let mut calls = machine.calls();
-    calls.retain(|call| !call.starts_with("git "));
-    assert_eq!(calls, ["first ", "second "]);
+    assert_eq!(machine.calls(), ["first ", "second "]);
 }
 
 #[test]
 fn a_shard_runs_only_its_steps_and_reports_the_commit() {
     let machine = with_steps("step first false\n}\nshard_two() {\nstep second true");
     assert!(!machine.run("make test-all SHARD=one").unwrap().succeeded);
+    let head = commit(&machine);
     let result = machine.run("make test-all SHARD=two").unwrap();
-    assert!(result.succeeded && result.output.contains("commit 0123abcd"), "{}", result.output);
+    assert!(result.succeeded && result.output.contains(&format!("commit {head}")), "{}", result.output);
     let result = machine.run("make test-all").unwrap();
     assert!(result.output.contains("1 passed, 1 failed"), "{}", result.output);
     let result = machine.run("make test-all SHARD=three").unwrap();
     assert!(!result.succeeded && result.output.contains("the shards are: one two"), "{}", result.output);
+}
+
+#[test]
+fn a_result_from_shared_cores_does_not_count_for_a_run_on_idle_cores() {
+    let machine = with_steps("step limit limit");
+    machine.install("limit", "").unwrap();
+    for (variable, runs) in [("", 1), ("BIZRA_IDLE_CORES=1", 2), ("BIZRA_IDLE_CORES=1", 2), ("", 2)] {
+        assert!(machine.run(&format!("{variable} make test-all")).unwrap().succeeded);
+        assert_eq!(machine.calls().len(), runs);
+    }
+}
+
+/// Starts the shard `two` while the step of the shard `one` runs, and returns whether its step had to wait. The arguments
+/// precede the steps.
+fn waits(first: &str, second: &str) -> bool {
+    let suites = format!("shard_one() {{ {first} step first first; }}\nshard_two() {{ {second} step second second; }}");
+    let machine = with_suites(&suites, "");
+    // The first step ends once the other shard has either run its step or said that it waits.
+    let hold = "touch ~/running; until grep -sqE 'waiting|1 passed' ~/out; do sleep 0.05; done; rm ~/running";
+    machine.install("first", hold).unwrap();
+    machine.install("second", "[[ -e ~/running ]] || touch ~/waited").unwrap();
+
+    let both = "make test-all SHARD=one & until [[ -e ~/running ]]; do sleep 0.05; done
+        make test-all SHARD=two >~/out && wait $!";
+    let result = machine.run(both).unwrap();
+    assert!(result.succeeded && result.output.contains("1 passed, 0 failed"), "{}", result.output);
+    machine.home().join("waited").exists()
+}
+
+#[test]
+fn shards_run_side_by_side_unless_a_step_needs_the_cluster_or_the_machine() {
+    assert!(!waits("", ""));
+    assert!(!waits("exclusive=cluster", ""));
+    assert!(waits("exclusive=cluster", "exclusive=cluster"));
+    assert!(waits("exclusive=machine", ""));
+    assert!(waits("", "exclusive=machine"));
 }
 
 #[test]
@@ -104,30 +128,6 @@ fn a_step_that_runs_no_test_fails() {
         let result = with_steps(&format!("step other true\nstep unit printf '{output}\\n'")).run("make test").unwrap();
         assert!(!result.succeeded && result.output.contains("unit: no test ran"), "{}", result.output);
     }
-}
-
-/// Checks a shard that runs this test program with these arguments.
-fn check_shards(arguments: &str) -> (bool, String) {
-    let machine = with_steps(&format!("rust_step unit tests/cargo-test.sh -- {arguments}"));
-    machine.install("rustc", "echo host").unwrap();
-    let program = std::env::current_exe().unwrap();
-    let cargo = format!(
-        r#"until [[ $1 == -- ]]; do shift; done; CARGO_PKG_NAME=p $CARGO_TARGET_HOST_RUNNER {} "${{@:2}}""#,
-        program.display()
-    );
-    machine.install("cargo", &cargo).unwrap();
-    let result = machine.run("open_ended=none:: tests/check-shards.sh").unwrap();
-    (result.succeeded, result.output)
-}
-
-#[test]
-fn a_test_without_a_shard_and_a_filter_without_a_test_are_reported() {
-    let (succeeded, output) = check_shards("");
-    assert!(succeeded, "{output}");
-    let (succeeded, output) = check_shards("--skip a_step_that_runs_no_test");
-    assert!(!succeeded && output.contains(":\np scripts runner::a_step_that_runs_no_test_fails\n"), "{output}");
-    let (succeeded, output) = check_shards("misspelled::");
-    assert!(!succeeded && output.contains("no test is selected"), "{output}");
 }
 
 #[test]
