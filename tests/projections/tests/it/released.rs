@@ -1,5 +1,5 @@
-//! The current version continues a projection that a released version wrote. `node/tests/released/make.sh` recorded the
-//! projection with its chain.
+//! The current version continues the projections and the wallet store that released versions wrote to PostgreSQL.
+//! `node/tests/released/make.sh` recorded them with their chains.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,6 +7,7 @@ use std::process::Command;
 use bizra_test_services::Postgres;
 use bizra_test_support::devnet::{Devnet, Launcher};
 use bizra_test_support::{HANG_TIMEOUT, Process, Progress, free_port, named, repository};
+use serde_json::Value;
 use tempfile::TempDir;
 use tokio_postgres::Client;
 
@@ -42,6 +43,15 @@ fn projection_command(mode: &str, postgres: &Postgres, node: &str, folder: &Path
     projection
 }
 
+/// Runs a command of `bizra-node` in the devnet's directory, and returns its JSON output.
+fn run_command(folder: &Path, node: &str, line: &str) -> Value {
+    let mut command = Command::new(named("BIZRA_NODE_BINARY"));
+    command.args(line.split(' ')).args(["--output", "json"]);
+    let output = command.current_dir(folder).env("BIZRA_NODE", node).output().unwrap();
+    assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
 /// Returns a query for each view that an idle chain does not change. It selects the columns that exist now.
 async fn ledger_queries(client: &Client) -> Vec<String> {
     let sql = "SELECT format('SELECT ROW(%s)::text FROM bizra.%I ORDER BY 1',
@@ -62,11 +72,21 @@ async fn results(client: &Client, queries: &[String]) -> Vec<Vec<String>> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_released_projection_with_assets_keeps_its_rows_continues_and_equals_a_rebuild() {
-    let (folder, postgres) = restore("b9989e2c");
+    continue_and_rebuild("b9989e2c", 8).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_released_projection_with_statements_keeps_its_rows_continues_and_equals_a_rebuild() {
+    continue_and_rebuild("d0957b77", 9).await;
+}
+
+/// The release has rows in `filled_views` of the views that [`ledger_queries`] reads.
+async fn continue_and_rebuild(commit: &str, filled_views: usize) {
+    let (folder, postgres) = restore(commit);
     let client = client(&postgres).await;
     let (height, queries) = (watermark(&client).await, ledger_queries(&client).await);
     let before = results(&client, &queries).await;
-    assert_eq!(before.iter().filter(|rows| !rows.is_empty()).count(), 8);
+    assert_eq!(before.iter().filter(|rows| !rows.is_empty()).count(), filled_views);
 
     let (_devnet, node) = start_devnet(folder.path());
     let projection = |mode: &str| projection_command(mode, &postgres, &node, folder.path());
@@ -74,11 +94,8 @@ async fn a_released_projection_with_assets_keeps_its_rows_continues_and_equals_a
     reach(&client, height + 5).await;
     assert_eq!(results(&client, &queries).await, before);
 
-    let mut mint = Command::new(named("BIZRA_NODE_BINARY"));
-    mint.args(["tx", "submit", "--wait", &HANG_TIMEOUT.as_secs().to_string(), "--node", &node, "--output", "json"]);
-    let output = mint.arg(folder.path().join("expected/mint.hex")).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let receipt: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    let mint = format!("tx submit expected/mint.hex --wait {}", HANG_TIMEOUT.as_secs());
+    let receipt = run_command(folder.path(), &node, &mint);
     reach(&client, receipt["height"].as_i64().unwrap()).await;
     let totals = "SELECT (supply, (SELECT sum(balance) FROM bizra.holdings WHERE asset = 1),
          (SELECT count(*) = max(height) FROM bizra.blocks))::text FROM bizra.assets WHERE asset = 1";
@@ -146,4 +163,32 @@ async fn a_released_projection_keeps_its_rows_and_readers_and_then_projects_asse
     postgres_assets::compare(&node, &client).await;
     assert_eq!(transactions().await[..before.len()], before);
     report.batch_execute("SELECT FROM public.own_view, bizra_2.assets").await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_open_payment_of_a_released_postgres_store_is_completed_exactly_once() {
+    let (folder, postgres) = restore("d0957b77");
+    let dump = std::fs::read_to_string(folder.path().join("stores/postgres.sql")).unwrap();
+    client(&postgres).await.batch_execute(&dump).await.unwrap();
+    let (_devnet, node) = start_devnet(folder.path());
+
+    let run = |line: &str| run_command(folder.path(), &node, line);
+    let address = |key: &str| run(&format!("address --key {key}"))["address"].as_str().unwrap().to_owned();
+    let payer = address("stores/rust-postgres.key");
+    let wallet = format!("--key stores/rust-postgres.key --store {}", postgres.url());
+    let send = format!("tx send --to {} {wallet} --wait {}", address("owner.key"), HANG_TIMEOUT.as_secs());
+    let paid = run(&format!("tx status paid {wallet}"));
+    let open = run(&format!("tx status open {wallet}"));
+    assert_eq!([&paid["state"], &open["state"]], ["Applied", "Open"]);
+    assert_eq!(run(&format!("account {payer}"))["nonce"], 1);
+
+    for _ in 0..2 {
+        assert_eq!(run(&format!("{send} --id paid --amount 5"))["id"], paid["transactions"][0]);
+        assert_eq!(run(&format!("{send} --id open --amount 7 --asset 1 --memo März"))["id"], open["transactions"][0]);
+
+        let account = run(&format!("account {payer}"));
+        assert_eq!(account["nonce"], 2);
+        assert_eq!(account["balance"], "95");
+        assert_eq!(run(&format!("asset balance 1 {payer}"))["balance"], "93");
+    }
 }

@@ -1,14 +1,12 @@
 //! Opens the data of released versions with the current version. `node/tests/released/make.sh` records it, and
-//! `features.sh` beside it describes the files.
+//! `features.sh` and `stores.sh` beside it describe the files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use bizra_client::{Client, FileJournal, Journal as _, Payment, Signer, Wallet, WalletOptions};
 use bizra_node::configuration::PeeringConfiguration;
 use bizra_test_support::{HANG_TIMEOUT, repository};
-use bizra_transaction::{AssetId, TransactionId};
 use rocksdb::{DB, IteratorMode, Options};
 use serde_json::{Map, Value};
 use tempfile::TempDir;
@@ -17,8 +15,10 @@ use crate::common::devnet::Devnet;
 use crate::common::process;
 use crate::common::waiting::wait;
 
-/// The first release with assets, account keys, backups, peering and SDKs.
-const WITH_ASSETS: &str = "b9989e2c";
+/// The releases with assets, account keys, backups, peering and SDKs.
+pub(super) const WITH_ASSETS: [&str; 2] = ["b9989e2c", WITH_STORES];
+/// The release with capacity votes, wallet stores and payouts.
+pub(super) const WITH_STORES: &str = "d0957b77";
 
 fn released(commit: &str, extension: &str) -> PathBuf {
     repository().join(format!("node/tests/released/{commit}.{extension}"))
@@ -51,7 +51,7 @@ fn assert_same_responses(devnet: &Devnet, commit: &str) {
     }
 }
 
-fn start(commit: &str) -> Devnet {
+pub(super) fn start(commit: &str) -> Devnet {
     let mut devnet = Devnet::in_folder(unpack(commit), 1, &[]);
     devnet.run(0);
     devnet.wait_ready(0);
@@ -59,6 +59,7 @@ fn start(commit: &str) -> Devnet {
 }
 
 fn unpack(commit: &str) -> TempDir {
+    println!("the data of release {commit}");
     let folder = tempfile::tempdir().unwrap();
     let archive = released(commit, "tar.gz");
     let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).status().unwrap();
@@ -88,12 +89,40 @@ fn the_recorded_chain_of_format_2_has_body_files_runs_and_protocol_version_3() {
 
 #[test]
 fn a_chain_with_assets_and_account_keys_verifies_gives_the_same_responses_and_continues() {
-    open_and_continue(WITH_ASSETS);
+    open_and_continue("b9989e2c");
+}
+
+#[test]
+fn a_chain_with_a_capacity_vote_verifies_gives_the_same_responses_and_continues() {
+    open_and_continue(WITH_STORES);
+}
+
+#[test]
+fn a_voted_capacity_stays_in_effect_on_its_node_and_after_a_restore_from_a_snapshot() {
+    let mut devnet = start(WITH_STORES);
+    assert_voted_capacity(&devnet);
+    devnet.stop(0);
+
+    let url = format!("file://{}", devnet.path("backup"));
+    process::run(&["reset-database", "--data-dir", &devnet.path("v0")]).unwrap();
+    let restored = process::json(&["backup", "restore", &url, "--config", &devnet.configuration_file(0)]);
+    assert!(restored["snapshotHeight"].as_u64() > Some(0), "{restored}");
+    devnet.run(0);
+    devnet.wait_height(0, 1);
+    assert_voted_capacity(&devnet);
+}
+
+fn assert_voted_capacity(devnet: &Devnet) {
+    assert_as_recorded(&devnet.json(0, "/v1/chain").unwrap()["capacity"], devnet.path("expected/capacity.json"));
 }
 
 #[test]
 fn a_backup_verifies_from_both_points_and_restores_a_node_that_gives_the_same_responses() {
-    let mut devnet = Devnet::in_folder(unpack(WITH_ASSETS), 1, &[]);
+    WITH_ASSETS.into_iter().for_each(verify_and_restore_backup);
+}
+
+fn verify_and_restore_backup(commit: &str) {
+    let mut devnet = Devnet::in_folder(unpack(commit), 1, &[]);
     let (url, hash) = (format!("file://{}", devnet.path("backup")), devnet.genesis().hash.to_string());
     for point in ["genesis", "snapshot"] {
         let report = process::json(&["backup", "verify", &url, "--genesis-hash", &hash, "--from", point]);
@@ -108,12 +137,16 @@ fn a_backup_verifies_from_both_points_and_restores_a_node_that_gives_the_same_re
     process::run(&["backup", "restore", &url, "--config", &devnet.configuration_file(0), "--from", "genesis"]).unwrap();
     devnet.run(0);
     devnet.wait_height(0, 1);
-    assert_same_responses(&devnet, WITH_ASSETS);
+    assert_same_responses(&devnet, commit);
 }
 
 #[test]
 fn a_backup_is_continued_by_its_node_and_by_one_restored_from_it() {
-    let devnet = Devnet::in_folder(unpack(WITH_ASSETS), 1, &[]);
+    WITH_ASSETS.into_iter().for_each(continue_backup);
+}
+
+fn continue_backup(commit: &str) {
+    let devnet = Devnet::in_folder(unpack(commit), 1, &[]);
     let (url, hash) = (format!("file://{}", devnet.path("backup")), devnet.genesis().hash.to_string());
     let writer = || process::Process::logged(devnet.node(0).args(["--backup", &url]), &devnet.log_file(0));
     let wait_for_history =
@@ -138,7 +171,11 @@ fn a_backup_is_continued_by_its_node_and_by_one_restored_from_it() {
 
 #[test]
 fn an_offline_receipt_verifies_with_the_genesis_its_links_or_a_validator_list() {
-    let folder = unpack(WITH_ASSETS);
+    WITH_ASSETS.into_iter().for_each(verify_receipt);
+}
+
+fn verify_receipt(commit: &str) {
+    let folder = unpack(commit);
     let [receipt, genesis, links, validators] = ["receipt.json", "genesis.json", "links.txt", "validators.json"]
         .map(|name| folder.path().join(name).to_str().unwrap().to_owned());
     let choices: [&[&str]; 3] =
@@ -151,7 +188,11 @@ fn an_offline_receipt_verifies_with_the_genesis_its_links_or_a_validator_list() 
 
 #[test]
 fn a_prepared_transaction_with_one_of_two_signatures_is_completed_and_applied_once() {
-    let devnet = start(WITH_ASSETS);
+    WITH_ASSETS.into_iter().for_each(complete_prepared_transaction);
+}
+
+fn complete_prepared_transaction(commit: &str) {
+    let devnet = start(commit);
     let [prepared, signature, key, signed] =
         ["mint.bin", "mint.sig", "second.key", "expected/mint.hex"].map(|name| devnet.path(name));
     assert_as_recorded(&process::json(&["tx", "show", &prepared]), devnet.path("expected/mint.json"));
@@ -166,7 +207,11 @@ fn a_prepared_transaction_with_one_of_two_signatures_is_completed_and_applied_on
 
 #[test]
 fn a_node_without_seed_peers_knows_every_node_of_its_address_book() {
-    let mut devnet = Devnet::in_folder(unpack(WITH_ASSETS), 1, &[]);
+    WITH_ASSETS.into_iter().for_each(read_address_book);
+}
+
+fn read_address_book(commit: &str) {
+    let mut devnet = Devnet::in_folder(unpack(commit), 1, &[]);
     let expected = devnet.path("expected/peers.json");
     let peers: [Value; 2] = serde_json::from_slice(&fs::read(&expected).unwrap()).unwrap();
     let mut configuration = devnet.configuration(0);
@@ -180,35 +225,6 @@ fn a_node_without_seed_peers_knows_every_node_of_its_address_book() {
     devnet.run(0);
     devnet.wait_ready(0);
     assert_as_recorded(&devnet.peers(0).unwrap()["nodes"], expected);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_open_payment_of_a_rust_journal_is_completed_exactly_once() {
-    let devnet = start(WITH_ASSETS);
-    let client = Client::connect(&devnet.url(0)).await.unwrap();
-    let [signer, recipient] = ["rust.key", "owner.key"].map(|name| Signer::from_key_file(devnet.path(name)).unwrap());
-    let (sender, asset) = (signer.address(), AssetId(1));
-    let payment = |id: &str, amount| Payment {
-        id: Some(id.to_owned()),
-        timeout: Some(HANG_TIMEOUT),
-        ..Payment::new(recipient.address(), amount)
-    };
-    assert_eq!(client.account(sender).await.unwrap().nonce, 1);
-    // The second wallet stands for a restart. It has its own copy, because a wallet unlocks its file asynchronously.
-    for copy in ["first.jsonl", "second.jsonl"].map(|name| devnet.path(name)) {
-        fs::copy(devnet.path("rust.jsonl"), &copy).unwrap();
-        let mut journal = FileJournal::open(&copy).unwrap();
-        let recorded: Vec<String> = journal.load().unwrap().into_iter().map(|entry| entry.transaction).collect();
-        let options = WalletOptions { journal: Some(Box::new(journal)), ..WalletOptions::default() };
-        let wallet = Wallet::open(client.clone(), signer.clone(), options).await.unwrap();
-        let paid = wallet.pay(payment("paid", 5)).await.unwrap();
-        let open = wallet.pay(Payment { asset, memo: "März".into(), ..payment("open", 7) }).await.unwrap();
-        let ids: Vec<_> = recorded.iter().map(|text| TransactionId::of(&hex::decode(text).unwrap())).collect();
-        assert_eq!(ids, [paid.id, open.id]);
-        let account = client.account(sender).await.unwrap();
-        assert_eq!((account.nonce, account.balance), (2, 95));
-        assert_eq!(devnet.json(0, &format!("/v1/assets/1/holdings/{sender}")).unwrap()["balance"], "93");
-    }
 }
 
 fn open_and_continue(commit: &str) {
