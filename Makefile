@@ -158,7 +158,7 @@ upgrade: binaries ## Upgrade four validators from each release (or from OLD=path
 ifdef OLD
 	@$(BIN)/bizra-faults upgrade --node $(BIN)/bizra-node --old "$(OLD)"
 else
-	@for release in ea1cc75 072e8a8 b9989e2c; do \
+	@for release in ea1cc75 072e8a8 b9989e2c d0957b77; do \
 		scripts/step.sh "build-$$release" scripts/released.sh "$$release"; \
 		$(BIN)/bizra-faults upgrade --node $(BIN)/bizra-node --old "$$(scripts/released.sh "$$release")"; \
 		cp target/upgrade/upgrade.json "target/upgrade/$$release.json"; \
@@ -166,9 +166,10 @@ else
 endif
 
 .PHONY: upgrade-operator
-upgrade-operator: binaries ## Hand running networks from the operators of ea1cc75 and b9989e2c to this one; no pod may be replaced
-	@scripts/step.sh build-released-operator scripts/released.sh ea1cc75 bizra-operator
-	@scripts/step.sh build-previous-operator scripts/released.sh b9989e2c bizra-operator
+upgrade-operator: binaries ## Hand running networks from the operators of ea1cc75, b9989e2c and d0957b77 to this one; no pod may be replaced
+	@for release in ea1cc75 b9989e2c d0957b77; do \
+		scripts/step.sh "build-operator-$$release" scripts/released.sh "$$release" bizra-operator; \
+	done
 	@tests/with.sh control-plane released-operator -- tests/cargo-test.sh --test api_server --test campaign -- --ignored upgrade::
 
 ##@ End-to-end tests

@@ -42,11 +42,15 @@ while [[ $1 != -- ]]; do
         typescript) "$root/tests/with.sh" nodejs -- "$root/tests/npm.sh" build ;;
         python) provide BIZRA_PYTHON_PATH sdk/python/test.sh environment ;;
         browser) "$root/scripts/packages.sh" "$root/tests/packages-all.txt" ;;
-        released-node) provide BIZRA_PREVIOUS_NODE scripts/released.sh b9989e2c ;;
+        released-node)
+            provide BIZRA_NODE_0_1_2 scripts/released.sh b9989e2c
+            provide BIZRA_PREVIOUS_NODE scripts/released.sh d0957b77
+            ;;
         released-operator)
             provide BIZRA_RELEASED scripts/released.sh ea1cc75 bizra-operator
             BIZRA_RELEASED=${BIZRA_RELEASED%/bizra-operator}
-            provide BIZRA_PREVIOUS_OPERATOR scripts/released.sh b9989e2c bizra-operator
+            provide BIZRA_OPERATOR_0_1_2 scripts/released.sh b9989e2c bizra-operator
+            provide BIZRA_PREVIOUS_OPERATOR scripts/released.sh d0957b77 bizra-operator
             ;;
         oldest-kubernetes)
             provide BIZRA_KUBERNETES tools/cluster/oldest.sh

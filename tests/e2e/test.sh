@@ -53,7 +53,7 @@ finish() {
     [[ $ran_before == yes ]] || scripts/cluster.sh down
 }
 start_cluster() {
-    local selected
+    local selected release
     [[ $cluster != embedded ]] || . scripts/sudo-session.sh
     ! scripts/cluster.sh status >/dev/null 2>&1 || ran_before=yes
     if [[ $mode =~ ^(restore|installation|pages)$ && ($cluster != embedded || $ran_before == yes) ]]; then
@@ -74,7 +74,10 @@ start_cluster() {
     # The scenarios run as root and must not compile anything, so their images are loaded here.
     selected=$(TEST_LIST=1 tests/cargo-test.sh --test e2e -- "$ignored" "${filters[@]}")
     [[ $selected != *' gateway::'* ]] || tests/e2e/gateway-image.sh
-    [[ $selected != *' rollback::'* ]] || scripts/step.sh build-released-image tests/e2e/released-image.sh 072e8a8
+    [[ $selected == *' rollback::'* ]] || return 0
+    for release in 072e8a8 d0957b77; do
+        scripts/step.sh "build-image-$release" tests/e2e/released-image.sh "$release"
+    done
 }
 [[ -n ${TEST_LIST:-} ]] || start_cluster
 

@@ -14,7 +14,7 @@ use bizra_test_kubernetes::{
     kubelet::Kubelet,
     scenario::{Scenario, eventually},
 };
-use bizra_test_support::{Metrics, Process, free_port};
+use bizra_test_support::{Metrics, Process, free_port, named};
 use k8s_openapi::api::{
     coordination::v1::Lease,
     core::v1::{Namespace, PersistentVolumeClaim, Pod, Service},
@@ -70,9 +70,19 @@ async fn wait_until_healthy(scenario: &Scenario, metrics: impl Fn() -> Metrics) 
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released operator; make test-all runs it"]
-async fn a_running_network_survives_an_operator_upgrade_and_downgrade() {
-    let released = released_directory();
-    // The released operator cannot start if the API server offers streaming lists but its etcd is too old for them.
+async fn a_running_network_survives_an_upgrade_from_the_first_operator_and_a_downgrade() {
+    hand_over_running_network(&released_directory()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released operator; make test-all runs it"]
+async fn a_running_network_survives_an_upgrade_from_the_previous_operator_and_a_downgrade() {
+    hand_over_running_network(named("BIZRA_PREVIOUS_OPERATOR").parent().unwrap()).await;
+}
+
+/// The directory `released` has the operator and its CRDs.
+async fn hand_over_running_network(released: &Path) {
+    // Release 0.1.0 cannot start if the API server offers streaming lists but its etcd is too old for them.
     let additions =
         Additions { api_server: Some(|_| vec!["--feature-gates=WatchList=false".to_owned()]), ..Additions::default() };
     let own = tokio::task::spawn_blocking(move || Cluster::start(&additions)).await.unwrap();
@@ -171,13 +181,33 @@ async fn the_released_operator_and_the_current_one_never_lead_at_the_same_time()
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released operator; make test-all runs it"]
-async fn peering_addresses_and_the_genesis_survive_an_operator_upgrade_and_downgrade() {
-    let scenario = Scenario::new("upgrade-peering").await;
+async fn peering_addresses_and_the_genesis_survive_an_upgrade_from_operator_0_1_2_and_a_downgrade() {
+    // In this release, a Service belongs only to its node.
+    let services = PeeringServices { replacement_address: "demo-v1-r1", owners: 1 };
+    hand_over_peering_addresses(&named("BIZRA_OPERATOR_0_1_2"), "upgrade-peering-0-1-2", &services).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released operator; make test-all runs it"]
+async fn peering_addresses_and_the_genesis_survive_an_upgrade_from_the_previous_operator_and_a_downgrade() {
+    let services = PeeringServices { replacement_address: "demo-v1", owners: 2 };
+    hand_over_peering_addresses(&named("BIZRA_PREVIOUS_OPERATOR"), "upgrade-peering", &services).await;
+}
+
+/// How a released operator writes peering Services.
+struct PeeringServices {
+    /// The address of the node `demo-v1-r1`, which replaces `demo-v1`.
+    replacement_address: &'static str,
+    /// The number of owner references of each Service.
+    owners: usize,
+}
+
+async fn hand_over_peering_addresses(program: &Path, namespace: &str, services: &PeeringServices) {
+    let scenario = Scenario::new(namespace).await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
-    let (program, kubeconfig) =
-        (bizra_test_support::named("BIZRA_PREVIOUS_OPERATOR"), cluster().folder().join("kubeconfig"));
-    let flags = ["--namespaces=upgrade-peering", "--leader-election=false"];
-    let former = start_operator(&program, &kubeconfig, free_port(), &flags);
+    let kubeconfig = cluster().folder().join("kubeconfig");
+    let flags = ["--namespaces", namespace, "--leader-election=false"];
+    let former = start_operator(program, &kubeconfig, free_port(), &flags);
     scenario.create_network("demo", member()).await;
     scenario.wait_for_node("demo-v1", condition::READY, "True", "InSync").await;
     eventually("a Validator", || async {
@@ -186,10 +216,11 @@ async fn peering_addresses_and_the_genesis_survive_an_operator_upgrade_and_downg
     .await;
     assign(&scenario, "demo-v1", Some("demo-v1-r1"), None).await;
     let nodes = ["demo-v0", "demo-v1-r1"];
+    let addresses = ["demo-v0", services.replacement_address];
     let identity = async || {
         let mut found = Vec::new();
-        for node in nodes {
-            let service = wait_for_backends(&scenario, node, node, &[node]).await;
+        for (address, node) in addresses.into_iter().zip(nodes) {
+            let service = wait_for_backends(&scenario, address, node, &[node]).await;
             found.push((service, scenario.api::<Pod>().get(node).await.unwrap().uid()));
         }
         (found, scenario.genesis("demo").await)
@@ -198,17 +229,19 @@ async fn peering_addresses_and_the_genesis_survive_an_operator_upgrade_and_downg
     drop(former);
 
     let next = scenario.operator();
-    wait_for_owner(&scenario, nodes[0], "demo-v0").await;
-    wait_for_owner(&scenario, nodes[1], "demo-v1").await;
+    wait_for_owner(&scenario, addresses[0], "demo-v0").await;
+    wait_for_owner(&scenario, addresses[1], "demo-v1").await;
     scenario.reconcile("demo").await;
     assert_eq!(identity().await, before);
     drop(next);
 
-    let _former = start_operator(&program, &kubeconfig, free_port(), &flags);
-    for node in nodes {
+    let port = free_port();
+    let _former = start_operator(program, &kubeconfig, port, &flags);
+    scenario.reconcile_with("demo", || Metrics::scrape(port).unwrap_or_default()).await;
+    for address in addresses {
         eventually("the released operator writes the Service", || async {
-            let service = scenario.api::<Service>().get(&format!("{node}-peering")).await.unwrap();
-            if service.owner_references().len() == 1 { Ok(()) } else { Err("not yet") }
+            let service = scenario.api::<Service>().get(&format!("{address}-peering")).await.unwrap();
+            if service.owner_references().len() == services.owners { Ok(()) } else { Err("not yet") }
         })
         .await;
     }

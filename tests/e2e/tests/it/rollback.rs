@@ -12,8 +12,15 @@ use serde_json::json;
 
 use crate::changes::{change_image, image, pods, wait_rolled};
 
-/// The tag of the image that `released-image.sh` has loaded. It supports protocol versions up to 3.
-const RELEASED: &str = "072e8a8";
+/// An image that `released-image.sh` has loaded.
+struct Release {
+    tag: &'static str,
+    /// The latest one that it supports.
+    protocol_version: i64,
+}
+
+const RELEASE_0_1_1: Release = Release { tag: "072e8a8", protocol_version: 3 };
+const PREVIOUS_RELEASE: Release = Release { tag: "d0957b77", protocol_version: 6 };
 
 async fn wait_version(testbed: &Testbed, version: i64) -> Result<(), ScenarioError> {
     for validator in VALIDATORS {
@@ -26,20 +33,33 @@ async fn wait_version(testbed: &Testbed, version: i64) -> Result<(), ScenarioErr
     Ok(())
 }
 
+/// Starts a network with a release, and rolls it to the present image and back without activating a later version.
+async fn upgrade_and_undo(name: &str, release: &Release) -> Result<Testbed, ScenarioError> {
+    let (repository, present) = image();
+    let mut testbed = Testbed::start(name, |network| {
+        network["spec"]["image"] = json!({ "repository": repository, "tag": release.tag });
+        network["spec"]["protocolVersionLimit"] = json!(release.protocol_version);
+        network["spec"]["genesis"]["parameters"] = json!({ "epochBlocks": 64 });
+    })
+    .await?;
+    wait_version(&testbed, release.protocol_version).await?;
+    change_image(&mut testbed, &present).await?;
+    change_image(&mut testbed, release.tag).await?;
+    Ok(testbed)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "builds a released image and rolls out twice; make test-all runs it"]
+async fn an_upgrade_from_the_previous_release_is_undone() -> Result<(), ScenarioError> {
+    upgrade_and_undo("rollback-previous", &PREVIOUS_RELEASE).await?.finish().await
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "builds a released image and rolls out three times; make test-all runs it"]
 async fn an_upgrade_is_undone_before_activation_and_a_later_rollback_costs_no_validator() -> Result<(), ScenarioError> {
     let (repository, present) = image();
-    let released = json!({ "repository": repository, "tag": RELEASED });
-    let mut testbed = Testbed::start("rollback", |network| {
-        network["spec"]["image"] = released.clone();
-        network["spec"]["protocolVersionLimit"] = json!(3);
-        network["spec"]["genesis"]["parameters"] = json!({ "epochBlocks": 64 });
-    })
-    .await?;
-    wait_version(&testbed, 3).await?;
-    change_image(&mut testbed, &present).await?;
-    change_image(&mut testbed, RELEASED).await?;
+    let released = json!({ "repository": repository, "tag": RELEASE_0_1_1.tag });
+    let mut testbed = upgrade_and_undo("rollback", &RELEASE_0_1_1).await?;
 
     // The last validator may be left behind and stop. The rollout must bring it back.
     testbed.change(json!({ "image": { "tag": present }, "protocolVersionLimit": null })).await?;

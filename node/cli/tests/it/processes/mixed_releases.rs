@@ -1,4 +1,4 @@
-//! A consortium whose members run the previous release and this version.
+//! A consortium whose members run a release and this version.
 
 use std::process::Command;
 
@@ -8,6 +8,14 @@ use super::health::connect_members_and_pool;
 use super::peering::{FIFTH, seen};
 use crate::common::devnet::Devnet;
 use crate::common::process::command;
+
+struct Release {
+    /// The environment variable with the path of its `bizra-node`.
+    variable: &'static str,
+    /// The latest one that it supports.
+    protocol_version: &'static str,
+    reports_clock: bool,
+}
 
 /// Runs `action` while `load` is repeated, and then runs `load` once more. Every run must succeed.
 fn under_load(mut load: Command, action: impl FnOnce() + Send) {
@@ -33,8 +41,18 @@ fn wait_until_all_take_part(devnet: &Devnet) {
 
 #[test]
 #[ignore = "needs the previous release; make test-all runs it"]
-fn members_upgrade_one_at_a_time_under_load() {
-    let released = || Command::new(named("BIZRA_PREVIOUS_NODE"));
+fn members_of_the_previous_release_upgrade_one_at_a_time_under_load() {
+    upgrade_members(&Release { variable: "BIZRA_PREVIOUS_NODE", protocol_version: "6", reports_clock: true });
+}
+
+#[test]
+#[ignore = "needs release 0.1.2; make test-all runs it"]
+fn members_of_release_0_1_2_upgrade_one_at_a_time_under_load() {
+    upgrade_members(&Release { variable: "BIZRA_NODE_0_1_2", protocol_version: "5", reports_clock: false });
+}
+
+fn upgrade_members(release: &Release) {
+    let released = || Command::new(named(release.variable));
     let arguments = ["--full-nodes", "1", "--accounts", "20", "--epoch-blocks", "64"];
     let mut devnet = Devnet::made_by(released(), tempfile::tempdir().unwrap(), 4, &arguments);
     connect_members_and_pool(&devnet);
@@ -53,12 +71,13 @@ fn members_upgrade_one_at_a_time_under_load() {
             assert!(!devnet.log(node).contains("without a reservation"));
             payments_continue(&devnet);
             // Otherwise, three members would activate a version that the fourth does not support.
-            devnet.run_with(node, command(&[]).env("BIZRA_PROTOCOL_VERSION_LIMIT", "5"));
+            devnet.run_with(node, command(&[]).env("BIZRA_PROTOCOL_VERSION_LIMIT", release.protocol_version));
             wait_until_all_take_part(&devnet);
         });
         if node != FIFTH {
             let last = wait("a heartbeat", || seen(&devnet, 0, 3).filter(|peer| peer["state"] == "Available"));
-            assert_eq!(last["clockOffsetMilliseconds"].is_i64(), node == 3, "only this version reports its clock");
+            let is_last_upgraded = node == 3;
+            assert_eq!(last["clockOffsetMilliseconds"].is_i64(), is_last_upgraded || release.reports_clock);
         }
     }
     let path = format!("/v1/blocks/{}", devnet.height(0).unwrap());
