@@ -86,8 +86,9 @@ Examples:
 
 const GENESIS_EXAMPLES: &str = "\
 Examples:
-  # Two validators with power 1 each, and one funded account
-  bizra-node genesis --chain-id demo-1 --validator v0.json:1 --validator v1.json:1 --account ADDRESS:1000000
+  # Two validators with power 1 each, whose owners must approve new validators, and one funded account
+  bizra-node genesis --chain-id demo-1 --admission approval --account ADDRESS:1000000 \\
+    --validator v0.json:1 --owner v0:OWNER0 --validator v1.json:1 --owner v1:OWNER1
 
   # A chain of several members, from their member files
   bizra-node genesis --chain-id trade-1 --member bank-a.json --member bank-b.json --member bank-c.json --member bank-d.json";
