@@ -84,6 +84,8 @@ pub(crate) struct TestChain {
     pub(crate) reports: BTreeMap<u64, ConflictingVotes>,
     /// The height whose block is proposed by a validator other than the leader.
     pub(crate) usurped: Option<u64>,
+    /// The height whose first transaction has an invalid signature.
+    pub(crate) forged: Option<u64>,
     /// If set, boundaries name the roots of real snapshots, which are stored here.
     pub(crate) snapshots: Option<SnapshotStore>,
     /// Not finalized yet.
@@ -143,6 +145,7 @@ impl TestChain {
             earlier: None,
             reports: BTreeMap::new(),
             usurped: None,
+            forged: None,
             snapshots: None,
             pending: Vec::new(),
             folder,
@@ -218,7 +221,13 @@ impl TestChain {
             let snapshot = self.snapshots.as_ref().filter(|_| names_snapshot).map(make).transpose().unwrap();
             Boundary { validators: next.hash(), snapshot: snapshot.unwrap_or_default(), version: Version(next.version) }
         });
-        let transactions = self.transactions(height.0);
+        let mut transactions = self.transactions(height.0);
+        if self.forged == Some(height.0) {
+            // A transaction ends with its signature.
+            let mut forged = transactions[0].to_vec();
+            *forged.last_mut().unwrap() ^= 1;
+            transactions[0] = forged.into();
+        }
         // Two batches when there are enough transactions, of two origins.
         let (first, second) = transactions.split_at(transactions.len().min(3));
         let batches: Vec<Batch> = [first, second]

@@ -45,8 +45,8 @@ pub struct RunCommand {
     /// follows the chain if other validators activate such a version.
     #[arg(long, value_name = "VERSION", env = "BIZRA_PROTOCOL_VERSION_LIMIT")]
     pub protocol_version_limit: Option<u32>,
-    /// As a full node, verify the signatures of new transactions instead of relying on the validators' certificates, as
-    /// validators and archives do. Transactions that arrive after their block is finalized are not verified.
+    /// Verify the signatures of all transactions that peers send, instead of relying on the validators' certificates.
+    /// The node does not execute a block with an invalid transaction, even if it is finalized.
     #[arg(long, env = "BIZRA_VERIFY_TRANSACTIONS")]
     pub verify_transactions: bool,
     /// Wait until the genesis file and valid certificates exist, instead of exiting. Requests to the monitoring port

@@ -177,11 +177,11 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         Ok(())
     }
 
-    /// Keeps a body that a queued block orders, unless it waits on disk already. Returns false if no such block does.
+    /// Takes a body that a queued block orders, unless it waits on disk already. Returns false if no such block does.
     pub(crate) fn keep_ordered(&mut self, digest: Digest, batch: &Batch) -> Result<bool, DiskError> {
         let Some(block) = self.execution.block_ordering(digest) else { return Ok(false) };
         if self.execution.is_loaded(block) || self.disk.batch(digest)?.is_none() {
-            self.keep(digest, batch.clone());
+            self.keep_or_verify_late(digest, batch.clone());
         }
         Ok(true)
     }

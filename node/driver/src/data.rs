@@ -101,6 +101,18 @@ impl BatchStore {
         }
     }
 
+    /// Starts the verification of a batch that a finalized block orders, and returns true. Declines a copy, and a batch
+    /// beyond its origin's quota that execution does not need yet.
+    pub(crate) fn start_late_check(&mut self, digest: Digest, batch: &Batch) -> bool {
+        let charge = Charge::of(batch);
+        let is_wanted = !self.knows(digest) && (self.quotas.allows(charge) || self.fetches.contains_key(&digest));
+        if is_wanted {
+            self.checking.insert(digest, charge);
+            self.quotas.charge(charge);
+        }
+        is_wanted
+    }
+
     /// Sets aside a batch whose check has started.
     pub(crate) fn park(&mut self, digest: Digest, batch: Batch) {
         self.parked.insert(digest, batch);

@@ -65,7 +65,7 @@ pub struct Settings {
 pub enum Verification {
     /// While it is a validator. Otherwise it relies on the quorum that has certified a block with the batch.
     AsValidator,
-    /// Also as a full node, unless a finalized block orders the batch before it arrives.
+    /// Also as a full node, and also if a finalized block orders the batch before it arrives.
     Always,
 }
 

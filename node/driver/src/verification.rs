@@ -23,6 +23,16 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.data.park(digest, batch);
     }
 
+    /// Handles a batch that arrives after its block is finalized. If it is verified and invalid, the block is never
+    /// executed.
+    pub(crate) fn keep_or_verify_late(&mut self, digest: Digest, batch: Batch) {
+        if self.settings.verification == Verification::AsValidator {
+            self.keep(digest, batch);
+        } else if self.data.start_late_check(digest, &batch) {
+            self.verify_or_park(digest, batch);
+        }
+    }
+
     pub(crate) fn batch_verified(&mut self, digest: Digest, batch: Batch, valid: bool) -> Result<(), Halt> {
         if !valid && !planted(Bug::InvalidBatchTaken) {
             self.data.check_failed(digest);

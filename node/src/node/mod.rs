@@ -42,7 +42,7 @@ use crate::volume::detect_full_volume;
 pub struct NodeOptions {
     /// The protocol versions that it supports and votes for.
     pub versions: Versions,
-    /// When it verifies the transactions in batches. An archive always does.
+    /// When it verifies the transactions in batches.
     pub verification: Verification,
     /// Where it writes a backup.
     pub backup: Option<BackupSettings>,

@@ -114,7 +114,7 @@ impl Startup<'_> {
             volume_id: configuration.volume_id.clone(),
             versions,
             fence: self.fence(),
-            verification: if configuration.is_archive() { Verification::Always } else { verification },
+            verification,
             sender_keys,
             store,
             executed: Box::new(move |outcome: Arc<BlockOutcome>| {

@@ -42,6 +42,17 @@ fn a_valid_database_replays_from_the_genesis() {
     assert!(report.chain.certificates < 220 && report.chain.certificates > 180);
 }
 
+/// D5: full nodes rely on the quorum's certificates, so `verify` is the audit of a hostile quorum.
+#[test]
+fn a_forged_transaction_in_a_finalized_block_is_detected() {
+    let mut chain = TestChain::new();
+    chain.forged = Some(9);
+    chain.run_to(20);
+    verify(&chain, Depth::Execution).unwrap();
+    let found = verify(&chain, Depth::Everything).unwrap_err();
+    assert!(found.contains("block 9") && found.contains("signature"), "{found}");
+}
+
 /// T2: a block that was not proposed by its view's leader is rejected, even if a quorum finalized it.
 #[test]
 fn a_block_not_proposed_by_the_leader_is_detected() {

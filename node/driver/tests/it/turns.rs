@@ -9,7 +9,7 @@ use bizra_driver::wire::PeerMessage;
 use bizra_driver::{
     ALIGNED_FROM_BYTES, BLOCK_BYTES_MAX, Change, Destination, Disk, DiskError, Driver, Fence, Halt, Input, Keys,
     NodeIndex, Recovered, Settings, Signing, UNORDERED_BATCHES_PER_ORIGIN_MAX, UNORDERED_BYTES_PER_ORIGIN_MAX,
-    Unverified, stamp,
+    Unverified, Verification, stamp,
 };
 use bizra_simplex::types::{Digest, Epoch, Height, Millis, Power, Signature, ValidatorIndex, View};
 use bizra_simplex::{
@@ -148,7 +148,11 @@ fn start_with<K: Keys>(
     nodes: BTreeMap<PublicKey, NodeIndex>,
     fence: Fence,
 ) -> Result<Driver<FixedDisk, K>, Halt> {
-    let settings = Settings {
+    start_on(keys, records, settings(supported, nodes, fence))
+}
+
+fn settings(supported: Protocol, nodes: BTreeMap<PublicKey, NodeIndex>, fence: Fence) -> Settings {
+    Settings {
         genesis_hash: GENESIS,
         timing: Timing::default(),
         epoch_blocks: None,
@@ -156,9 +160,12 @@ fn start_with<K: Keys>(
         nodes,
         restarts: Restarts::default(),
         fence,
-        verification: bizra_driver::Verification::AsValidator,
+        verification: Verification::AsValidator,
         aligned_from_bytes: ALIGNED_FROM_BYTES,
-    };
+    }
+}
+
+fn start_on<K: Keys>(keys: K, records: Vec<Record>, settings: Settings) -> Result<Driver<FixedDisk, K>, Halt> {
     let binding = Binding { genesis_hash: GENESIS, volume: Digest([1; 32]), public_key: [2; 32] };
     let file: Vec<_> = SigningRecord::create(&binding).into_iter().map(|(_, block)| block).collect();
     let record = SigningRecord::open(&binding, &file).unwrap();
@@ -397,6 +404,29 @@ fn a_full_node_neither_verifies_nor_serves_a_batch_until_a_quorum_certifies_it()
         assert_eq!(replies_after(proposal(&block)), []);
         let certificate = Input::Message(1, certificate_of(&block, kind, [1, 2, 3]));
         assert_eq!(replies_after(certificate), [PeerMessage::Batch(body), PeerMessage::Held(vec![digest])]);
+    }
+}
+
+/// D5. A batch has no known author if its epoch's validators are no longer kept.
+#[test]
+fn a_node_that_verifies_every_batch_executes_a_late_one_only_if_it_is_valid() {
+    let known = batch(1, Bytes::from_static(b"x"));
+    let unknown = Batch { origin: ValidatorIndex(9), ..known.clone() };
+    for (body, is_valid) in [(&known, true), (&known, false), (&unknown, true), (&unknown, false)] {
+        let settings = settings(Protocol::LATEST, everybody(), Fence::Open);
+        let settings = Settings { verification: Verification::Always, ..settings };
+        let mut driver = start_on(FullNodeKeys, Vec::new(), settings).unwrap();
+        let block = first_block(&validator(Vec::new()), 1, std::slice::from_ref(body));
+        let finalization = Input::Message(1, certificate_of(&block, VoteKind::Finalize, [1, 2, 3]));
+        driver.turn(Millis(1), 0, [proposal(&block), finalization]).unwrap();
+
+        let push = || Input::Message(2, PeerMessage::Batch(body.clone()));
+        let output = driver.turn(Millis(1), 0, [push(), push()]).unwrap();
+        assert_eq!((output.verify.len(), output.execute.len()), (1, 0));
+
+        let verdict = Input::BatchVerified(body.digest(GENESIS), body.clone(), is_valid);
+        let output = driver.turn(Millis(1), 0, [verdict, push()]).unwrap();
+        assert_eq!((output.verify.len(), output.execute.len()), (0, usize::from(is_valid)));
     }
 }
 
