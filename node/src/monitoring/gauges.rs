@@ -3,7 +3,7 @@
 use bizra_proto::v1::{NodeStatus, SigningState, SyncState};
 use prometheus::{IntGauge, IntGaugeVec, Opts};
 
-use super::status::readiness;
+use super::status::is_in_sync_and_ready;
 use super::{Registry, StatusHandle};
 
 /// How a gauge is read from the status.
@@ -30,7 +30,7 @@ const GAUGES: [(&str, &str, Read); 22] = [
     }),
     ("bizra_in_sync", "1 if the node is in sync.", |status| u64::from(status.sync_state() == SyncState::InSync)),
     ("bizra_ready", "1 if the node is in sync and, for a validator, able to vote.", |status| {
-        u64::from(readiness(status).is_ok())
+        u64::from(is_in_sync_and_ready(status))
     }),
     ("bizra_power", "Voting power of the node in the current epoch; 0 for a full node.", |status| status.power),
     ("bizra_total_power", "Voting power of all validators in the current epoch.", |status| status.total_power),

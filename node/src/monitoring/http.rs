@@ -169,7 +169,7 @@ async fn peers(State(shared): State<Shared>) -> Response {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use bizra_proto::v1::{NodeStatus, SigningState, SyncState};
+    use bizra_proto::v1::{Freshness, NodeStatus, SigningState};
     use bizra_test_support::http::Client;
 
     use super::*;
@@ -186,7 +186,7 @@ mod tests {
         let unready = client.get("/readyz").await;
         assert!(unready.status == 503 && unready.body.contains("\"reason\":\"starting\""), "{unready:?}");
         status.update(|status| {
-            status.set_sync_state(SyncState::InSync);
+            status.set_freshness(Freshness::Current);
             status.set_signing_state(SigningState::Allowed);
             status.finalized_height = 42;
         });

@@ -1,5 +1,8 @@
 //! The node's status. Consensus updates it between driver iterations, and other components read it without calling
 //! consensus.
+//!
+//! Clients can use a node while it is current, which tolerates the short lags of a busy node. The readiness probe, the
+//! gRPC health service, queries and the mempool all follow that state. Only counts of voting power use the sync state.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -8,6 +11,7 @@ use bizra_proto::v1::{Freshness, NodeStatus, SigningState, SnapshotProgress, Syn
 use tokio::sync::watch;
 
 use super::freshness::Signals;
+use crate::supervision;
 
 /// A driver that has not completed an iteration for this long is stuck: an idle chain produces one block per second,
 /// and the longest view timer is 8 s.
@@ -15,6 +19,9 @@ const STALLED_AFTER: Duration = Duration::from_mins(2);
 
 /// An older status does not show that the node is current.
 const STATUS_LIFETIME: Duration = Duration::from_secs(10);
+
+/// Interval at which [`StatusHandle::follow`] checks whether the status has expired.
+const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Fills in the status fields that are computed on demand.
 type OnDemandFields = Box<dyn Fn(&mut NodeStatus) + Send + Sync>;
@@ -40,6 +47,14 @@ impl Published {
             Some(silent) if silent > age_max => Err(format!("the driver has been stuck for {} s", silent.as_secs())),
             _ => Ok(()),
         }
+    }
+
+    /// Applies `read` to the status, whose freshness is unconfirmed once it has expired.
+    fn read_with_expiry<T>(&self, read: impl Fn(&NodeStatus) -> T) -> T {
+        if self.check_age(STATUS_LIFETIME).is_ok() {
+            return read(&self.status);
+        }
+        read(&NodeStatus { freshness: Freshness::Unconfirmed.into(), ..self.status.clone() })
     }
 }
 
@@ -99,7 +114,28 @@ impl StatusHandle {
     pub(crate) fn check_current(&self) -> Result<(), String> {
         let published = self.sender.borrow();
         published.check_age(STATUS_LIFETIME)?;
-        if published.status.freshness() == Freshness::Current { Ok(()) } else { Err(sync_fault(&published.status)) }
+        check_current(&published.status)
+    }
+
+    /// Returns a channel that tracks a value derived from the status. If the driver is stuck, `read` sees a node that
+    /// is not current. Keep the receiver until the node stops.
+    pub(crate) fn follow<T: PartialEq + Send + Sync + 'static>(
+        &self,
+        read: impl Fn(&NodeStatus) -> T + Send + Sync + 'static,
+    ) -> watch::Receiver<T> {
+        let status = Arc::clone(&self.sender);
+        let mut updates = status.subscribe();
+        let (sender, receiver) = watch::channel(status.borrow().read_with_expiry(&read));
+        tokio::spawn(supervision::permanent("status-watch", async move {
+            while !sender.is_closed() {
+                let _ = tokio::time::timeout(EXPIRY_CHECK_INTERVAL, updates.changed()).await;
+                let value = status.borrow().read_with_expiry(&read);
+                if *sender.borrow() != value {
+                    sender.send_replace(value);
+                }
+            }
+        }));
+        receiver
     }
 
     /// Waits until a status passes the test.
@@ -112,11 +148,16 @@ impl StatusHandle {
         }
     }
 
-    /// Succeeds if the node is in sync and, for a validator, able to vote. Otherwise returns the reason.
+    /// Succeeds if the node is current and, for a validator, able to vote. Otherwise returns the reason.
     pub fn readiness(&self) -> Result<(), String> {
         let published = self.sender.borrow();
         published.check_age(STATUS_LIFETIME)?;
         readiness(&published.status)
+    }
+
+    /// Like [`is_in_sync_and_ready`], and false if the driver is stuck.
+    pub(crate) fn is_in_sync_and_ready(&self) -> bool {
+        self.sender.borrow().read_with_expiry(is_in_sync_and_ready)
     }
 
     /// Succeeds unless the driver has started and then stopped iterating.
@@ -128,9 +169,7 @@ impl StatusHandle {
 /// Like [`StatusHandle::readiness`], for a given status. Inside [`StatusHandle::wait_for`], use only this function:
 /// reading the handle again there can deadlock with a writer that waits for the first read to finish.
 pub fn readiness(status: &NodeStatus) -> Result<(), String> {
-    if status.sync_state() != SyncState::InSync {
-        return Err(sync_fault(status));
-    }
+    check_current(status)?;
     match status.signing_state() {
         SigningState::Allowed | SigningState::NotAValidator => Ok(()),
         // Fencing does not affect a node that would not vote anyway.
@@ -143,7 +182,17 @@ pub fn readiness(status: &NodeStatus) -> Result<(), String> {
     }
 }
 
-/// Explains why a node is not in sync.
+/// True if the node's power counts toward a quorum that must continue without another validator. Unlike readiness, this
+/// ends as soon as the node lags.
+pub(crate) fn is_in_sync_and_ready(status: &NodeStatus) -> bool {
+    status.sync_state() == SyncState::InSync && readiness(status).is_ok()
+}
+
+fn check_current(status: &NodeStatus) -> Result<(), String> {
+    if status.freshness() == Freshness::Current { Ok(()) } else { Err(sync_fault(status)) }
+}
+
+/// Explains why a node is not current.
 fn sync_fault(status: &NodeStatus) -> String {
     match (status.sync_state(), status.snapshot) {
         _ if status.unavailable_height > 0 => unavailable_block(status.unavailable_height),
@@ -183,10 +232,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ready_is_in_sync_and_able_to_vote() {
+    fn ready_is_current_and_able_to_vote() {
         let status = StatusHandle::new(NodeStatus::default());
         assert_eq!(status.readiness(), Err("starting".to_owned()));
-        status.update(|status| status.set_sync_state(SyncState::InSync));
+        status.update(|status| status.set_freshness(Freshness::Current));
         assert!(status.readiness().is_err(), "nothing is known about signing yet");
         for (state, ready) in [
             (SigningState::NotAValidator, true),
@@ -203,10 +252,49 @@ mod tests {
         assert!(status.readiness().is_err_and(|reason| reason.contains("fenced")));
         status.update(|status| {
             status.power = 0;
+            status.set_freshness(Freshness::Behind);
             status.set_sync_state(SyncState::CatchingUp);
             (status.executed_height, status.finalized_height, status.network_height) = (7, 19, 19);
         });
         assert_eq!(status.readiness(), Err("catching up: at height 7 of 19".to_owned()));
+    }
+
+    fn validator_in_sync() -> StatusHandle {
+        let status = StatusHandle::new(NodeStatus::default());
+        status.update(|status| {
+            status.set_signing_state(SigningState::Allowed);
+            status.set_freshness(Freshness::Current);
+            status.set_sync_state(SyncState::InSync);
+        });
+        status
+    }
+
+    #[test]
+    fn a_short_lag_leaves_a_node_ready_but_removes_it_from_the_quorum_count() {
+        let status = validator_in_sync();
+        assert!(status.is_in_sync_and_ready());
+        status.update(|status| status.set_sync_state(SyncState::CatchingUp));
+        assert_eq!((status.readiness(), status.check_current()), (Ok(()), Ok(())));
+        assert!(!status.is_in_sync_and_ready());
+    }
+
+    #[tokio::test]
+    async fn followers_learn_without_an_update_that_the_driver_is_stuck() {
+        let status = validator_in_sync();
+        let mut is_ready = status.follow(|status| readiness(status).is_ok());
+        assert!(*is_ready.borrow());
+
+        // Time passes without a notification.
+        status.sender.send_if_modified(|published| {
+            published.last_update = Instant::now().checked_sub(2 * STATUS_LIFETIME);
+            false
+        });
+        let hang = Duration::from_mins(1);
+        assert!(tokio::time::timeout(hang, is_ready.wait_for(|is_ready| !is_ready)).await.is_ok());
+        assert!(!status.is_in_sync_and_ready());
+
+        status.update(|_| {});
+        assert!(tokio::time::timeout(hang, is_ready.wait_for(|is_ready| *is_ready)).await.is_ok());
     }
 
     #[test]

@@ -11,7 +11,6 @@ use std::sync::Arc;
 
 use bizra_driver::{Verification, Versions};
 use bizra_proto::exit::{ExitReason, Termination};
-use bizra_proto::v1::NodeStatus;
 use futures::future::OptionFuture;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -34,7 +33,7 @@ use crate::recovery::RecoveryError;
 use crate::retention::Pruner;
 use crate::snapshot::DatabaseFolders;
 use crate::state::LedgerError;
-use crate::supervision::{self, Supervisor};
+use crate::supervision::Supervisor;
 use crate::volume::detect_full_volume;
 
 /// The settings of a node that are not in its configuration file.
@@ -282,23 +281,6 @@ impl Node {
     }
 }
 
-/// Returns a channel that tracks a value derived from the node's status.
-fn follow<T: Copy + PartialEq + Send + Sync + 'static>(
-    status: StatusHandle,
-    read: impl Fn(&NodeStatus) -> T + Send + Sync + 'static,
-) -> watch::Receiver<T> {
-    let mut last = read(&status.current());
-    let (sender, receiver) = watch::channel(last);
-    tokio::spawn(supervision::permanent("status-watch", async move {
-        while !sender.is_closed() {
-            let was = last;
-            last = read(&status.wait_for(|status| read(status) != was).await);
-            sender.send_replace(last);
-        }
-    }));
-    receiver
-}
-
 /// Adds the repair command to the message if the database is corrupt.
 fn rebuild_hint(termination: Termination, data_dir: &Path) -> Termination {
     let Termination { reason, message } = termination;
@@ -344,6 +326,7 @@ mod tests {
 
     use super::*;
     use crate::identity::SignerFolder;
+    use crate::supervision;
 
     /// Starts a full node that has no peers.
     async fn start_alone(directory: &Path) -> Node {

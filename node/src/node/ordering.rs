@@ -8,8 +8,8 @@ use bizra_proto::v1::{Freshness, NodeStatus};
 use bizra_simplex::{Protocol, Version};
 use tokio::sync::mpsc;
 
+use super::Startup;
 use super::storage::Upkeep;
-use super::{Startup, follow};
 use crate::chain_store::ChainStore;
 use crate::configuration::SigningConfiguration;
 use crate::consensus::{Consensus, ConsensusError, ConsensusMetrics, ConsensusSetup};
@@ -66,10 +66,10 @@ impl Startup<'_> {
     ) -> Result<(RelaySetup, mpsc::Receiver<PackedBatch>, KeyPreloader), Termination> {
         let (identity, status) = (&self.identity, &self.telemetry.status);
         let (is_appointed, fence) = (identity.is_appointed(), self.fence());
-        let role = follow(status.clone(), move |status| role(status, is_appointed, fence));
+        let role = status.follow(move |status| role(status, is_appointed, fence));
         let preloader = KeyPreloader::start(Arc::clone(&keys), role.clone(), &metrics).map_err(ConsensusError::from)?;
         let protocol = |status: &NodeStatus| Protocol::known(Version(status.protocol_version)).unwrap_or(Protocol::V1);
-        let mode = (role, follow(status.clone(), protocol));
+        let mode = (role, status.follow(protocol));
         let (restarts, genesis_hash) = (identity.restarts.consensus(), identity.genesis.hash);
         let domains: VoteDomains = Arc::new(move |epoch| restarts.domain(genesis_hash, epoch));
         let ((consensus, payloads), (relay, outgoing)) =
@@ -77,7 +77,7 @@ impl Startup<'_> {
         let (ledger, outlets) = (self.storage.ledger(), Outlets { consensus, relay });
         let pool = TransactionPool::start((identity.chain, domains), ledger.clone(), keys, outlets, mode, metrics)?;
         pool.set_volume_low(volume.state().borrow().is_low);
-        let current = follow(status.clone(), |status| status.freshness() == Freshness::Current);
+        let current = status.follow(|status| status.freshness() == Freshness::Current);
         network.open_relay(relay_endpoint(pool.clone(), volume.state(), current, self.shutdown.subscribe()));
         Ok((
             RelaySetup { pool, ledger, network: network.handle(), connector: network.connector(), outgoing },
@@ -151,7 +151,6 @@ impl Startup<'_> {
 /// Batches must be signed by a key in the validator set, and a node can join or leave the set while it runs.
 fn role(status: &NodeStatus, is_appointed: bool, fence: Fence) -> Role {
     let is_member = if status.total_power == 0 { is_appointed } else { status.power > 0 };
-    // Unlike readiness, freshness tolerates the short lags of a busy node.
     match status.freshness() {
         freshness if is_member && fence == Fence::Open && !is_stale(freshness) => Role::Orders,
         Freshness::Current if !is_member => Role::Relays,

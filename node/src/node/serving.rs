@@ -8,9 +8,9 @@ use futures::future::OptionFuture;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
+use super::Startup;
 use super::network::Peers;
 use super::storage::Upkeep;
-use super::{Startup, follow};
 use crate::api::admin::{AdminEndpoint, on_demand_fields};
 use crate::api::{Gateway, GatewayError, GatewayMetrics, history_client, serve_grpc, serve_http};
 use crate::backup::Backfill;
@@ -76,7 +76,7 @@ impl Startup<'_> {
         }
         // The operator also queries nodes that are not current, and checks their status itself.
         let gateway = gateway.with_status(self.telemetry.status.clone());
-        let ready = follow(self.telemetry.status.clone(), |status| readiness(status).is_ok());
+        let ready = self.telemetry.status.follow(|status| readiness(status).is_ok());
         let clients = |listener, port| ClientListener::new(listener, port, self.telemetry.connections.clone());
         let stopped = || stopped(self.shutdown.subscribe());
         let grpc = serve_grpc(gateway.clone(), clients(grpc, "grpc"), ready, stopped());

@@ -143,8 +143,8 @@ impl peering_server::Peering for HeartbeatService {
         };
         // A call may cost a signature check and a pass over the book.
         charge(16)?;
-        let (ready, finalized_height) =
-            (self.peering.0.status.readiness().is_ok(), self.peering.0.status.finalized_height());
+        let ready = self.peering.0.status.is_in_sync_and_ready();
+        let finalized_height = self.peering.0.status.finalized_height();
         let (learned, response) = self.peering.with(|state| {
             let learned = state.learn_all(&[record]);
             if let Some(key) = key {

@@ -9,7 +9,7 @@ use super::Key;
 use super::contact::Contact;
 use super::links::Links;
 use super::state::State;
-use crate::monitoring::status::readiness;
+use crate::monitoring::status::is_in_sync_and_ready;
 
 pub(super) fn describe(state: &State, own: &NodeStatus, now: Instant) -> PeeringStatus {
     let validators = state.membership.voting.iter().flat_map(|set| &set.members).map(|member| member.consensus_key);
@@ -20,7 +20,7 @@ pub(super) fn describe(state: &State, own: &NodeStatus, now: Instant) -> Peering
     let mut nodes: Vec<PeeringNode> = keys.iter().map(|key| node(state, &links, &excluded, key, now)).collect();
     nodes.sort_by(|one, other| one.node_name.cmp(&other.node_name));
 
-    let own_power = if readiness(own).is_ok() { state.membership.power(&state.own_key) } else { 0 };
+    let own_power = if is_in_sync_and_ready(own) { state.membership.power(&state.own_key) } else { 0 };
     let available = nodes.iter().filter(|node| node.availability() == Availability::Available);
     let seed_failures = || state.seeds.iter().filter_map(|(address, seed)| Some((address, seed.failure.as_ref()?)));
     let mut failures =

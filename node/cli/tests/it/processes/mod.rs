@@ -20,6 +20,7 @@ mod late_member;
 mod light;
 mod mixed_releases;
 mod operator;
+mod overload;
 mod pace;
 mod paths;
 mod payout;
