@@ -116,7 +116,8 @@ impl Node {
         let (mut identity, signer) = Identity::load(&configuration)?;
         let (telemetry, metrics, monitoring) = Telemetry::start(&configuration, &identity, monitoring)?;
         let tls = load_tls(&configuration, &signer)?;
-        let (storage, store) = Storage::open(&configuration, &mut identity, backup.as_ref(), metrics.ledger)?;
+        let (storage, store) =
+            Storage::open(&configuration, &mut identity, backup.as_ref(), metrics.ledger, &supervisor)?;
         let (data_dir, shutdown) = (configuration.data_dir.clone(), watch::Sender::new(false));
         let startup = Startup { configuration, configuration_file, identity, telemetry, tls, storage, shutdown };
         let Startup { identity, storage, .. } = &startup;
@@ -233,17 +234,18 @@ impl Node {
         }
     }
 
-    /// Runs until `stop` resolves or a thread or task ends. Then stops the components in order: submissions and
-    /// waiting clients, consensus after its current iteration, and the rest.
+    /// Runs until `stop` resolves, a thread or task ends, or a read finds damage. Then stops the components in order:
+    /// submissions and waiting clients, consensus after its current iteration, and the rest.
     pub async fn run_until(self, stop: impl Future<Output = ()>) -> Result<Ended, Termination> {
-        let (mut volume_full, mut has_task_ended) = (None, false);
+        let mut volume_full = None;
+        let mut has_failed = false;
         tokio::select! {
             () = stop => tracing::info!("stopping"),
             Some(()) = OptionFuture::from(self.upkeep.backfill.as_ref().map(Backfill::restart_needed)) => {
                 tracing::info!("restarting on the database that was built from the backup");
             }
             termination = self.upkeep.volume.exhausted() => volume_full = Some(termination),
-            () = self.supervisor.failed() => has_task_ended = true,
+            () = self.supervisor.failed() => has_failed = true,
         }
         // The pool closes before the connections do. Otherwise the node could report a transaction as admitted, and its
         // client could reconnect and wait for the receipt at a node that has never seen it.
@@ -271,9 +273,11 @@ impl Node {
         self.network.shutdown().await;
         OptionFuture::from(self.admin.map(AdminEndpoint::shutdown)).await;
         self.monitoring.shutdown().await;
-        let failure = self.supervisor.failure().filter(|_| has_task_ended);
+        let failure = self.supervisor.failure().filter(|_| has_failed);
         match (ended.unwrap_or(Err(ConsensusError::Panicked)), failure) {
-            (Ok(Ended::Stopped) | Err(ConsensusError::Panicked), Some(failure)) => Err(failure.into()),
+            (Ok(Ended::Stopped) | Err(ConsensusError::Panicked), Some(failure)) => {
+                Err(rebuild_hint(failure.into(), &self.data_dir))
+            }
             // If consensus exited for a reason of its own, its threads ended because of that.
             (Err(error), _) => Err(rebuild_hint(error.into(), &self.data_dir)),
             (Ok(ended), _) => volume_full.map_or(Ok(ended), Err),

@@ -18,7 +18,8 @@ use crate::p2p::NetworkHandle;
 use crate::retention::{Pruner, Retention};
 use crate::snapshot::{DatabaseFolders, SnapshotStore};
 use crate::state::{LedgerMetrics, LedgerReader};
-use crate::storage::{Database, Space, StorageError};
+use crate::storage::{Database, Space, StorageError, check_no_damage_recorded};
+use crate::supervision::Supervisor;
 use crate::volume::{VolumeMonitor, require_working_space};
 
 /// Handles to the data on the volume.
@@ -38,6 +39,7 @@ impl Storage {
         Identity { genesis, restarts, .. }: &mut Identity,
         backup: Option<&BackupSettings>,
         metrics: LedgerMetrics,
+        supervisor: &Supervisor,
     ) -> Result<(Self, ChainStore), Termination> {
         let data_dir = &configuration.data_dir;
         let folders = DatabaseFolders::new(data_dir);
@@ -51,7 +53,12 @@ impl Storage {
         }
         folders.settle(&genesis.block())?;
         let has_unfinished_download = folders.joining().exists();
+        if configuration.is_archive() {
+            // Validators delete the blocks that an archive reports. Other nodes may restart: the quorum can need them.
+            check_no_damage_recorded(&folders.database()).map_err(rebuild)?;
+        }
         let database = Database::open(&folders.database()).map_err(rebuild)?;
+        database.report_damage_to(supervisor);
         let blocks = BlockStore::open(database.clone(), genesis.block()).map_err(rebuild)?;
         restarts.check_blocks(&blocks)?;
         database.preload_accounts().map_err(rebuild)?;

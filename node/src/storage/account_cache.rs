@@ -7,7 +7,7 @@ use ahash::RandomState;
 use bizra_ledger::{Account, Domain};
 use hashbrown::HashTable;
 
-use super::{Database, Family, StorageError, failed};
+use super::{Database, Family, StorageError};
 
 /// The address of an account or the ID of a holding, with the family that tells them apart.
 pub(super) type CacheKey<'a> = (Family, &'a [u8; 32]);
@@ -122,7 +122,7 @@ impl Database {
         let (mut deferred, view) = (self.deferred_mut(), self.view());
         for family in Family::CACHED {
             let records = self.db.property_int_value_cf(self.family(family)?, rocksdb::properties::ESTIMATE_NUM_KEYS);
-            if records.map_err(failed)? > Some(records_max) {
+            if records.map_err(self.db.failed())? > Some(records_max) {
                 continue;
             }
             let prefix = cached_prefix(family).unwrap_or_default();

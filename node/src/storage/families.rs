@@ -216,6 +216,7 @@ mod tests {
     use rocksdb::{DB, WaitForCompactOptions};
 
     use super::super::Database;
+    use super::super::engine::Engine;
     use super::super::sorter::ingest;
     use super::*;
 
@@ -234,7 +235,7 @@ mod tests {
             options.create_missing_column_families(true);
             let families =
                 [(family.name(), family.options(&Cache::new_lru_cache(16 << 10), Arc::default(), Space::default()))];
-            let database = DB::open_cf_with_opts(&options, folder.path(), families).unwrap();
+            let database = Engine::new(DB::open_cf_with_opts(&options, folder.path(), families).unwrap());
             ingest(&database, family, "table", (0..50_000).map(|number| Ok((key(2 * number), [1; 37])))).unwrap();
             set_perf_stats(PerfStatsLevel::EnableCount);
             let mut counters = PerfContext::default();

@@ -15,6 +15,7 @@
 
 mod account_cache;
 mod deferred;
+mod engine;
 mod families;
 mod files;
 pub mod format;
@@ -40,6 +41,8 @@ pub(crate) use bizra_ledger::Fields;
 pub use bizra_ledger::StorageError;
 pub use deferred::Slice;
 use deferred::{Deferred, Found};
+use engine::Engine;
+pub(crate) use engine::check_no_damage_recorded;
 pub use families::Family;
 use families::{COMPRESSION, PRUNED_PERCENT_MAX};
 pub use files::{FilesReport, check_files};
@@ -53,6 +56,8 @@ pub use space::{Footprint, Space};
 pub use view::{BorrowedEntry, Cursor, View};
 use writes::Effects;
 pub use writes::{FrozenEffects, Writes};
+
+use crate::supervision::Supervisor;
 
 /// Treats an incomplete last record of a log as a torn, unacknowledged write, and any other invalid record as
 /// corruption. RocksDB's default would silently discard everything after an invalid record.
@@ -71,7 +76,8 @@ const READS_PER_CORE_MIN: usize = 256;
 /// Bytes that a flush or compaction writes between incremental syncs.
 const FLUSH_BYTES: u64 = 1 << 20;
 
-/// Converts a RocksDB error to a storage error. RocksDB's message identifies the location.
+/// Converts a RocksDB error to a storage error. RocksDB's message identifies the location. Once the database is open,
+/// use [`Engine::failed`].
 fn failed(error: rocksdb::Error) -> StorageError {
     match error.kind() {
         rocksdb::ErrorKind::Corruption => StorageError::Corrupt(error.into_string()),
@@ -104,7 +110,7 @@ struct Horizons {
 /// Handle to the node's database; cheap to clone.
 #[derive(Clone)]
 pub struct Database {
-    db: Arc<DB>,
+    db: Arc<Engine>,
     recent: Arc<Recent>,
     runs: Arc<Runs>,
     segments: Arc<Segments>,
@@ -155,7 +161,8 @@ impl Database {
             ColumnFamilyDescriptor::new(RUNS, Family::Blocks.options(&cache, Arc::clone(&horizons), space)),
             ColumnFamilyDescriptor::new(SEGMENTS, Family::Blocks.options(&cache, Arc::clone(&horizons), space)),
         ];
-        let db = DB::open_cf_descriptors(&options, directory, families.into_iter().chain(own)).map_err(failed)?;
+        let families = families.into_iter().chain(own);
+        let db = Engine::new(DB::open_cf_descriptors(&options, directory, families).map_err(failed)?);
         crate::background::yield_rocksdb();
         let recent = Arc::new(Recent::load(&db)?);
         let runs = Arc::new(Runs::open(&db)?);
@@ -174,7 +181,7 @@ impl Database {
         let names = names.iter().filter(|name| {
             OWN_FAMILIES.contains(&name.as_str()) || Family::ALL.iter().any(|family| family.name() == *name)
         });
-        let db = DB::open_cf_for_read_only(&options, directory, names, false).map_err(failed)?;
+        let db = Engine::new(DB::open_cf_for_read_only(&options, directory, names, false).map_err(failed)?);
         let recent = Arc::new(Recent::load(&db)?);
         Ok(Self {
             db: Arc::new(db),
@@ -200,6 +207,11 @@ impl Database {
         }
     }
 
+    /// Makes this the node's own database: damage that any handle finds from now on is recorded, and stops the node.
+    pub(crate) fn report_damage_to(&self, supervisor: &Supervisor) {
+        self.db.set_supervisor(supervisor);
+    }
+
     fn family(&self, family: Family) -> Result<&ColumnFamily, StorageError> {
         family_named(&self.db, family.name())
     }
@@ -223,7 +235,7 @@ impl Database {
         if let Some(value) = self.unsorted(family, key)? {
             return Ok(Some(value));
         }
-        let value = self.db.get_cf(self.family(family)?, key).map_err(failed)?;
+        let value = self.db.get_cf(self.family(family)?, key).map_err(self.db.failed())?;
         value.map_or(Ok(None), |value| self.resolve(family, key, value))
     }
 
@@ -267,7 +279,7 @@ impl Database {
             self.db.batched_multi_get_cf(handle, places.iter().map(|place| keys[*place]), false)
         });
         for (&place, value) in missing.iter().zip(stored.into_iter().flatten()) {
-            if let Some(value) = value.map_err(failed)? {
+            if let Some(value) = value.map_err(self.db.failed())? {
                 values[place] = self.resolve(family, keys[place], value.to_vec())?.map(Slice::from_vec);
             }
         }
@@ -288,7 +300,8 @@ impl Database {
         let runs = (family == Family::History).then(|| Merged::read(&self.db, &self.db.snapshot())).transpose()?;
         let runs = runs.into_iter().flatten().skip_while(move |item| item.as_ref().is_ok_and(|(key, _)| **key < *from));
         let iterator = self.db.iterator_cf(self.family(family)?, mode);
-        let written = merge(recent.into_iter().map(Ok).chain(runs), iterator.map(|item| item.map_err(failed)));
+        let written =
+            merge(recent.into_iter().map(Ok).chain(runs), iterator.map(|item| item.map_err(self.db.failed())));
         let written = written.map(move |item| {
             let (key, value) = item?;
             let value = self.resolve(family, &key, value.into_vec())?;
@@ -309,7 +322,7 @@ impl Database {
         let mut options = ReadOptions::default();
         options.set_iterate_range(history_key(name, checkpoint)..history_key(name, u64::MAX));
         let tables = self.db.iterator_cf_opt(self.family(Family::History)?, options, rocksdb::IteratorMode::Start);
-        Ok(merge(runs.into_iter().map(Ok), tables.map(|item| item.map_err(failed))))
+        Ok(merge(runs.into_iter().map(Ok), tables.map(|item| item.map_err(self.db.failed()))))
     }
 
     /// A point-in-time view of the database. It excludes deferred effects, unsettled receipts and bodies in segments.
@@ -328,7 +341,7 @@ impl Database {
             options.set_verify_checksums(true);
             options.fill_cache(false);
             for item in self.db.iterator_cf_opt(family?, options, rocksdb::IteratorMode::Start) {
-                item.map_err(failed)?;
+                item.map_err(self.db.failed())?;
                 entries += 1;
             }
         }
@@ -357,7 +370,7 @@ impl Database {
     fn set_options(&self, options: &[(&str, String)]) -> Result<(), StorageError> {
         let options: Vec<(&str, &str)> = options.iter().map(|(name, value)| (*name, value.as_str())).collect();
         for family in Family::MERGED_BY_SIZE {
-            self.db.set_options_cf(self.family(family)?, &options).map_err(failed)?;
+            self.db.set_options_cf(self.family(family)?, &options).map_err(self.db.failed())?;
         }
         Ok(())
     }
@@ -380,7 +393,7 @@ impl Database {
 
     /// Makes all earlier commits durable, except for deferred effects.
     pub fn sync(&self) -> Result<(), StorageError> {
-        self.db.flush_wal(true).map_err(failed)
+        self.db.flush_wal(true).map_err(self.db.failed())
     }
 
     /// Starts an empty set of writes.

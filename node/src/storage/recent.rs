@@ -13,10 +13,11 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use ahash::{HashMap, HashMapExt as _};
-use rocksdb::{DB, IteratorMode, WriteBatch, WriteOptions};
+use rocksdb::{IteratorMode, WriteBatch, WriteOptions};
 
+use super::engine::Engine;
 use super::sorter::{Sorter, ingest};
-use super::{Entry, Family, StorageError, failed, family_named};
+use super::{Entry, Family, StorageError, family_named};
 
 /// Name of the family that holds one value of receipts per turn.
 pub(super) const RECENT: &str = "recent";
@@ -84,11 +85,11 @@ pub(super) fn entry(key: &[u8], value: &[u8]) -> Result<(Key, Value), StorageErr
 impl Recent {
     /// Loads the receipts that the previous process left unsorted. A database that only older versions have opened has
     /// no such family.
-    pub(super) fn load(database: &DB) -> Result<Self, StorageError> {
+    pub(super) fn load(database: &Engine) -> Result<Self, StorageError> {
         let mut tables = Tables::default();
         let Some(family) = database.cf_handle(RECENT) else { return Ok(Self::default()) };
         for item in database.iterator_cf(family, IteratorMode::Start) {
-            let (number, entries) = item.map_err(failed)?;
+            let (number, entries) = item.map_err(database.failed())?;
             let number = (*number).try_into().map(u64::from_be_bytes);
             let number = number.map_err(|_| {
                 StorageError::Corrupt("the sequence number of recent receipts has the wrong length".to_owned())
@@ -122,7 +123,7 @@ impl Recent {
     /// Applies a turn's writes together with these entries. Readers see the entries slightly before the other writes.
     pub(super) fn write(
         &self,
-        database: &DB,
+        database: &Engine,
         (mut batch, options): (WriteBatch, &WriteOptions),
         entries: &[(Key, Value)],
     ) -> Result<(), StorageError> {
@@ -137,11 +138,11 @@ impl Recent {
         tables.next += 1;
         tables.growing.extend(entries.iter().copied());
         drop(tables);
-        database.write_opt(batch, options).map_err(failed)
+        database.write_opt(batch, options).map_err(database.failed())
     }
 
     /// Starts a sort if enough entries have accumulated. Call it after a write.
-    pub(super) fn sort_when_full(&self, database: &Arc<DB>) -> Result<(), StorageError> {
+    pub(super) fn sort_when_full(&self, database: &Arc<Engine>) -> Result<(), StorageError> {
         let backlog = read(&self.tables).growing.len() / ENTRIES_MAX;
         if backlog == 0 {
             return Ok(());
@@ -151,13 +152,13 @@ impl Recent {
     }
 
     /// Sorts all entries before returning.
-    pub(super) fn settle(&self, database: &DB) -> Result<(), StorageError> {
+    pub(super) fn settle(&self, database: &Engine) -> Result<(), StorageError> {
         self.sorter.now(|| sort(database, &self.tables, &self.writing))
     }
 }
 
 /// Performs steps 2 and 3. Only one sort runs at a time.
-fn sort(database: &DB, tables: &RwLock<Tables>, writing: &Mutex<()>) -> Result<(), StorageError> {
+fn sort(database: &Engine, tables: &RwLock<Tables>, writing: &Mutex<()>) -> Result<(), StorageError> {
     let (table, next) = {
         let _writing = lock(writing);
         let mut tables = write(tables);
@@ -176,7 +177,7 @@ fn sort(database: &DB, tables: &RwLock<Tables>, writing: &Mutex<()>) -> Result<(
         ingest(database, Family::Transactions, TABLE_NAME, entries.into_iter().map(Ok))?;
         database
             .delete_range_cf(family_named(database, RECENT)?, 0_u64.to_be_bytes(), next.to_be_bytes())
-            .map_err(failed)?;
+            .map_err(database.failed())?;
     }
     write(tables).sorting = Arc::default();
     Ok(())

@@ -15,10 +15,11 @@ use std::collections::BinaryHeap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use rocksdb::{DB, IteratorMode, Snapshot, WriteBatch};
+use rocksdb::{IteratorMode, Snapshot, WriteBatch};
 
+use super::engine::Engine;
 use super::sorter::{Sorter, ingest};
-use super::{Entry, Family, StorageError, failed, family_named};
+use super::{Entry, Family, StorageError, family_named};
 
 /// Name of the family of runs.
 pub(super) const RUNS: &str = "runs";
@@ -117,16 +118,16 @@ pub fn history_key(name: &Name, checkpoint: u64) -> Vec<u8> {
 }
 
 /// The value of a key of [`Family::History`], if a run has it.
-pub(super) fn get(database: &DB, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+pub(super) fn get(database: &Engine, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
     let (Some(family), Some((name, checkpoint))) = (database.cf_handle(RUNS), key.split_first_chunk()) else {
         return Ok(None);
     };
-    let Some(run) = database.get_pinned_cf(family, checkpoint).map_err(failed)? else { return Ok(None) };
+    let Some(run) = database.get_pinned_cf(family, checkpoint).map_err(database.failed())? else { return Ok(None) };
     Ok(Stored::read(&run)?.find(name)?.map(<[u8]>::to_vec))
 }
 
 /// The history of one name in the runs from a checkpoint on, as ascending entries of [`Family::History`].
-pub(super) fn of(database: &DB, name: &Name, checkpoint: u64) -> Result<Vec<Entry>, StorageError> {
+pub(super) fn of(database: &Engine, name: &Name, checkpoint: u64) -> Result<Vec<Entry>, StorageError> {
     let Some(family) = database.cf_handle(RUNS) else { return Ok(Vec::new()) };
     // A raw iterator does not copy the runs.
     let mut runs = database.raw_iterator_cf(family);
@@ -137,7 +138,7 @@ pub(super) fn of(database: &DB, name: &Name, checkpoint: u64) -> Result<Vec<Entr
         entries.extend(value.map(|value| ([name, checkpoint].concat().into(), value.into())));
         runs.next();
     }
-    runs.status().map_err(failed)?;
+    runs.status().map_err(database.failed())?;
     Ok(entries)
 }
 
@@ -151,11 +152,11 @@ pub(super) struct Merged {
 
 impl Merged {
     /// Copies the runs from a database snapshot. A database that only older versions have opened has no such family.
-    pub(super) fn read(database: &DB, moment: &Snapshot<'_>) -> Result<Self, StorageError> {
+    pub(super) fn read(database: &Engine, moment: &Snapshot<'_>) -> Result<Self, StorageError> {
         let mut merged = Self { runs: Vec::new(), heads: BinaryHeap::new() };
         let Some(family) = database.cf_handle(RUNS) else { return Ok(merged) };
         for run in moment.iterator_cf(family, IteratorMode::Start) {
-            let run = run.map_err(failed)?;
+            let run = run.map_err(database.failed())?;
             merged.heads.push(Reverse((*Stored::read(&run.1)?.entry(0)?.0, merged.runs.len(), 0)));
             merged.runs.push(run);
         }
@@ -192,10 +193,10 @@ pub(super) struct Runs {
 
 impl Runs {
     /// Computes the weight of the runs that the previous process left.
-    pub(super) fn open(database: &DB) -> Result<Self, StorageError> {
+    pub(super) fn open(database: &Engine) -> Result<Self, StorageError> {
         let runs = Self::default();
         for run in database.iterator_cf(family_named(database, RUNS)?, IteratorMode::Start) {
-            runs.weigh(&run.map_err(failed)?.1);
+            runs.weigh(&run.map_err(database.failed())?.1);
         }
         Ok(runs)
     }
@@ -207,7 +208,7 @@ impl Runs {
     /// Step 1.
     pub(super) fn put(
         &self,
-        database: &DB,
+        database: &Engine,
         batch: &mut WriteBatch,
         checkpoint: u64,
         run: Run,
@@ -221,7 +222,7 @@ impl Runs {
     }
 
     /// Starts a merge if enough runs have accumulated. Call it after a write.
-    pub(super) fn merge_when_full(&self, database: &Arc<DB>) -> Result<(), StorageError> {
+    pub(super) fn merge_when_full(&self, database: &Arc<Engine>) -> Result<(), StorageError> {
         let backlog = self.weight.load(Relaxed) / BYTES_MAX;
         if backlog == 0 {
             return Ok(());
@@ -231,13 +232,13 @@ impl Runs {
     }
 
     /// Merges all runs before returning.
-    pub(super) fn settle(&self, database: &DB) -> Result<(), StorageError> {
+    pub(super) fn settle(&self, database: &Engine) -> Result<(), StorageError> {
         self.sorter.now(|| merge(database, &self.weight))
     }
 }
 
 /// Steps 2 and 3.
-fn merge(database: &DB, weight: &AtomicUsize) -> Result<(), StorageError> {
+fn merge(database: &Engine, weight: &AtomicUsize) -> Result<(), StorageError> {
     weight.store(0, Relaxed);
     let merged = Merged::read(database, &database.snapshot())?;
     if merged.runs.is_empty() {
@@ -247,9 +248,9 @@ fn merge(database: &DB, weight: &AtomicUsize) -> Result<(), StorageError> {
     let mut removal = WriteBatch::default();
     merged.runs.iter().for_each(|(checkpoint, _)| removal.delete_cf(family, checkpoint));
     ingest(database, Family::History, TABLE_NAME, merged)?;
-    database.write(removal).map_err(failed)?;
+    database.write(removal).map_err(database.failed())?;
     // Almost everything in the write buffer is now deleted, so this flush writes almost nothing to disk.
-    database.flush_cf(family).map_err(failed)
+    database.flush_cf(family).map_err(database.failed())
 }
 
 #[cfg(test)]

@@ -12,9 +12,10 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-use rocksdb::{DB, Direction, IteratorMode, WriteBatch};
+use rocksdb::{Direction, IteratorMode, WriteBatch};
 
-use super::{Family, StorageError, cannot, failed, family_named};
+use super::engine::Engine;
+use super::{Family, StorageError, cannot, family_named};
 
 /// Name of the family that maps body locations to keys.
 pub(super) const SEGMENTS: &str = "segments";
@@ -81,7 +82,7 @@ pub(super) struct Segments {
 
 impl Segments {
     /// Rejects a database with a missing or truncated segment, and removes unreferenced segment files.
-    pub(super) fn open(database: &DB, segment_bytes: u64) -> Result<Self, StorageError> {
+    pub(super) fn open(database: &Engine, segment_bytes: u64) -> Result<Self, StorageError> {
         let mut named = BTreeSet::new();
         let mut segment = 0;
         for last in last_places(database)? {
@@ -104,7 +105,7 @@ impl Segments {
     /// Makes bodies durable and adds their pointers to `batch`, which must be applied or dropped before the next call.
     pub(super) fn append(
         &self,
-        database: &DB,
+        database: &Engine,
         batch: &mut WriteBatch,
         bodies: &[(Vec<u8>, Vec<u8>)],
     ) -> Result<(), StorageError> {
@@ -137,27 +138,28 @@ impl Segments {
 
 /// Resolves a value of [`Family::Batches`] to its body. A value that is not a pointer is returned as is. Returns `None`
 /// if the body was removed after the value was read.
-pub(super) fn resolve(database: &DB, key: &[u8], value: Vec<u8>) -> Result<Option<Vec<u8>>, StorageError> {
+pub(super) fn resolve(database: &Engine, key: &[u8], value: Vec<u8>) -> Result<Option<Vec<u8>>, StorageError> {
     let Some(place) = value.strip_prefix(&[POINTER]) else { return Ok(Some(value)) };
     read(database, Location::decode(place)?).map(Some).or_else(|error| match stored(database, key)? {
-        Some(now) if now == value => Err(error),
+        // The body was not pruned or moved, so the file must have it.
+        Some(now) if now == value => Err(database.report_if_damaged(error)),
         Some(now) => resolve(database, key, now),
         None => Ok(None),
     })
 }
 
 /// Reads every body in every segment.
-pub(super) fn read_all(database: &DB) -> Result<(), StorageError> {
+pub(super) fn read_all(database: &Engine) -> Result<(), StorageError> {
     // Databases of older versions have none.
     let Some(segments) = database.cf_handle(SEGMENTS) else { return Ok(()) };
     for entry in database.iterator_cf(segments, IteratorMode::Start) {
-        read(database, Location::decode(&entry.map_err(failed)?.0)?)?;
+        read(database, Location::decode(&entry.map_err(database.failed())?.0)?)?;
     }
     Ok(())
 }
 
 /// Removes the oldest unreferenced segments. The last segment stays, because a pending write may reference it.
-pub(super) fn remove_unneeded(database: &DB) -> Result<(), StorageError> {
+pub(super) fn remove_unneeded(database: &Engine) -> Result<(), StorageError> {
     let (mut lasts, mut needed) = (last_places(database)?.peekable(), 0);
     while needed < NEEDED_MAX
         && let Some(last) = lasts.next().transpose()?
@@ -168,9 +170,9 @@ pub(super) fn remove_unneeded(database: &DB) -> Result<(), StorageError> {
             continue;
         }
         let [from, to] = [last.segment, last.segment + 1].map(u64::to_be_bytes);
-        database.delete_range_cf(family_named(database, SEGMENTS)?, from, to).map_err(failed)?;
+        database.delete_range_cf(family_named(database, SEGMENTS)?, from, to).map_err(database.failed())?;
         // A power loss must not restore a pointer into the removed file.
-        database.flush_wal(true).map_err(failed)?;
+        database.flush_wal(true).map_err(database.failed())?;
         let path = path_of(database, last.segment);
         fs::remove_file(&path).map_err(cannot("remove", &path))?;
     }
@@ -179,11 +181,11 @@ pub(super) fn remove_unneeded(database: &DB) -> Result<(), StorageError> {
 
 /// True if a key points into the segment that ends at `last`. Searches backward, because the last body usually gives
 /// the answer.
-fn is_needed(database: &DB, last: Location) -> Result<bool, StorageError> {
+fn is_needed(database: &Engine, last: Location) -> Result<bool, StorageError> {
     let from = last.encode();
     for entry in database.iterator_cf(family_named(database, SEGMENTS)?, IteratorMode::From(&from, Direction::Reverse))
     {
-        let (place, key) = entry.map_err(failed)?;
+        let (place, key) = entry.map_err(database.failed())?;
         let place = Location::decode(&place)?;
         if place.segment != last.segment {
             break;
@@ -196,7 +198,7 @@ fn is_needed(database: &DB, last: Location) -> Result<bool, StorageError> {
 }
 
 /// The last location in each segment, oldest segment first.
-fn last_places(database: &DB) -> Result<impl Iterator<Item = Result<Location, StorageError>>, StorageError> {
+fn last_places(database: &Engine) -> Result<impl Iterator<Item = Result<Location, StorageError>>, StorageError> {
     let mut cursor = database.raw_iterator_cf(family_named(database, SEGMENTS)?);
     let mut from = 0_u64;
     let mut next = move || {
@@ -205,13 +207,13 @@ fn last_places(database: &DB) -> Result<impl Iterator<Item = Result<Location, St
             from = Location::decode(first)?.segment + 1;
             cursor.seek_for_prev(from.to_be_bytes());
         }
-        cursor.status().map_err(failed)?;
+        cursor.status().map_err(database.failed())?;
         cursor.key().map(Location::decode).transpose()
     };
     Ok(std::iter::from_fn(move || next().transpose()))
 }
 
-fn read(database: &DB, place: Location) -> Result<Vec<u8>, StorageError> {
+fn read(database: &Engine, place: Location) -> Result<Vec<u8>, StorageError> {
     let path = path_of(database, place.segment);
     let file = open_through(&path, place)?;
     let mut body = vec![0; place.bytes as usize];
@@ -240,18 +242,18 @@ fn open_through(path: &Path, place: Location) -> Result<File, StorageError> {
 }
 
 /// Creates an empty segment whose directory entry survives a power loss.
-fn create(database: &DB, segment: u64) -> Result<File, StorageError> {
+fn create(database: &Engine, segment: u64) -> Result<File, StorageError> {
     let path = path_of(database, segment);
     let file = File::create_new(&path).map_err(cannot("create", &path))?;
     crate::folder::sync_parent(&path).map_err(cannot("sync the directory of", &path))?;
     Ok(file)
 }
 
-fn stored(database: &DB, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
-    database.get_cf(family_named(database, Family::Batches.name())?, key).map_err(failed)
+fn stored(database: &Engine, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+    database.get_cf(family_named(database, Family::Batches.name())?, key).map_err(database.failed())
 }
 
-fn path_of(database: &DB, segment: u64) -> PathBuf {
+fn path_of(database: &Engine, segment: u64) -> PathBuf {
     database.path().join(format!("{segment:06}.{EXTENSION}"))
 }
 

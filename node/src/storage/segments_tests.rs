@@ -2,6 +2,7 @@
 
 use super::super::{Database, check_files};
 use super::*;
+use crate::supervision::Supervisor;
 
 fn body(number: u8) -> Vec<u8> {
     (0..5_000_u32).map(|at| number.wrapping_add((at % 251) as u8)).collect()
@@ -112,12 +113,15 @@ fn a_segment_is_removed_with_its_last_body_even_if_an_older_one_stays() {
 fn a_pointer_read_just_before_its_segment_is_removed_is_not_corruption() {
     let folder = tempfile::tempdir().unwrap();
     let database = with_segments(folder.path(), &[&[1, 2]]);
+    let supervisor = Supervisor::default();
+    database.report_damage_to(&supervisor);
     let [gone, moved] = [1, 2].map(|key| stored(&database.db, &[key]).unwrap().unwrap());
     put(&database, &[2]);
     remove(&database, &[1]);
     assert_eq!(segments(folder.path()), [2]);
     assert_eq!(resolve(&database.db, &[1], gone).unwrap(), None);
     assert_eq!(resolve(&database.db, &[2], moved).unwrap(), Some(body(2)));
+    assert_eq!(supervisor.failure(), None);
 }
 
 #[test]

@@ -4,9 +4,10 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
-use rocksdb::{DB, IngestExternalFileOptions, Options, SstFileWriter};
+use rocksdb::{IngestExternalFileOptions, Options, SstFileWriter};
 
-use super::{COMPRESSION, Family, StorageError, cannot, failed, family_named};
+use super::engine::Engine;
+use super::{COMPRESSION, Family, StorageError, cannot, family_named};
 use crate::supervision;
 
 /// Maximum backlog, in multiples of the amount sorted at once. Beyond it, writes wait for the thread.
@@ -67,13 +68,13 @@ fn finish(last: &mut Option<Thread>) -> Result<(), StorageError> {
 /// Writes ascending entries to the table file `name` and ingests it into a family. There must be at least one entry,
 /// and all must belong to turns that are already written.
 pub(super) fn ingest(
-    database: &DB,
+    database: &Engine,
     family: Family,
     name: &str,
     entries: impl Iterator<Item = Result<(impl AsRef<[u8]>, impl AsRef<[u8]>), StorageError>>,
 ) -> Result<(), StorageError> {
     // An ingested table survives a power loss, so the turns that it came from must be durable too.
-    database.flush_wal(true).map_err(failed)?;
+    database.flush_wal(true).map_err(database.failed())?;
     let mut options = Options::default();
     options.set_compression_type(COMPRESSION);
     options.set_block_based_table_factory(&family.table());
@@ -86,13 +87,15 @@ pub(super) fn ingest(
         return Err(cannot("remove", &path)(error));
     }
     let mut writer = SstFileWriter::create(&options);
-    writer.open(&path).map_err(failed)?;
+    writer.open(&path).map_err(database.failed())?;
     for entry in entries {
         let (key, value) = entry?;
-        writer.put(key, value).map_err(failed)?;
+        writer.put(key, value).map_err(database.failed())?;
     }
-    writer.finish().map_err(failed)?;
+    writer.finish().map_err(database.failed())?;
     let mut options = IngestExternalFileOptions::default();
     options.set_move_files(true);
-    database.ingest_external_file_cf_opts(family_named(database, family.name())?, &options, vec![path]).map_err(failed)
+    database
+        .ingest_external_file_cf_opts(family_named(database, family.name())?, &options, vec![path])
+        .map_err(database.failed())
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use rocksdb::{IteratorMode, properties};
 
 use super::families::is_above;
-use super::{Database, Family, StorageError, cannot, failed};
+use super::{Database, Family, StorageError, cannot};
 
 /// Number of receipts from which the share of pruned receipts is estimated. IDs are hashes, so the first ones are a
 /// random sample.
@@ -75,8 +75,9 @@ impl Database {
         for family in Family::MERGED_BY_SIZE {
             largest = largest.max(self.table_bytes(family)?);
         }
-        let is_compacting = self.db.property_int_value(properties::NUM_RUNNING_COMPACTIONS).map_err(failed)? > Some(0);
-        let live = is_compacting.then(|| self.db.live_files()).transpose().map_err(failed)?;
+        let is_compacting =
+            self.db.property_int_value(properties::NUM_RUNNING_COMPACTIONS).map_err(self.db.failed())? > Some(0);
+        let live = is_compacting.then(|| self.db.live_files()).transpose().map_err(self.db.failed())?;
         let live: Option<HashSet<&str>> =
             live.as_ref().map(|tables| tables.iter().map(|table| table.name.trim_start_matches('/')).collect());
         let mut footprint = Footprint { log_bytes: 0, compaction_bytes: largest };
@@ -121,7 +122,7 @@ impl Database {
 
     fn table_bytes(&self, family: Family) -> Result<u64, StorageError> {
         let bytes = self.db.property_int_value_cf(self.family(family)?, properties::LIVE_SST_FILES_SIZE);
-        Ok(bytes.map_err(failed)?.unwrap_or(0))
+        Ok(bytes.map_err(self.db.failed())?.unwrap_or(0))
     }
 
     fn retained_receipts_percent(&self) -> Result<u64, StorageError> {
@@ -130,7 +131,7 @@ impl Database {
         for receipt in
             self.db.iterator_cf(self.family(Family::Transactions)?, IteratorMode::Start).take(SAMPLE_RECEIPTS)
         {
-            retained += u64::from(is_above(horizon, receipt.map_err(failed)?.1.first_chunk()));
+            retained += u64::from(is_above(horizon, receipt.map_err(self.db.failed())?.1.first_chunk()));
             all += 1;
         }
         Ok((retained * 100).checked_div(all).unwrap_or(100))

@@ -2,8 +2,9 @@
 
 use rocksdb::ReadOptions;
 
+use super::engine::Engine;
 use super::runs::Merged;
-use super::{Database, Entry, Family, StorageError, failed};
+use super::{Database, Entry, Family, StorageError};
 
 /// A point-in-time view of the database.
 pub struct View<'a> {
@@ -27,12 +28,12 @@ impl View<'_> {
         let mut tables = self.snapshot.raw_iterator_cf_opt(self.database.family(Family::History)?, scan_options());
         tables.seek_to_first();
         let mut runs = Merged::read(&self.database.db, &self.snapshot)?;
-        Ok(Cursor { tables, of_runs: runs.next().transpose()?, runs })
+        Ok(Cursor { engine: &self.database.db, tables, of_runs: runs.next().transpose()?, runs })
     }
 
     /// Reads one value of a family other than `History`.
     pub fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
-        self.snapshot.get_cf(self.database.family(family)?, key).map_err(failed)
+        self.snapshot.get_cf(self.database.family(family)?, key).map_err(self.database.db.failed())
     }
 
     /// Iterates in key order over a family other than `History`, starting at `from`.
@@ -43,7 +44,7 @@ impl View<'_> {
     ) -> Result<impl Iterator<Item = Result<Entry, StorageError>> + 's, StorageError> {
         let mode = rocksdb::IteratorMode::From(from, rocksdb::Direction::Forward);
         let iterator = self.snapshot.iterator_cf_opt(self.database.family(family)?, scan_options(), mode);
-        Ok(iterator.map(|item| item.map_err(failed)))
+        Ok(iterator.map(|item| item.map_err(self.database.db.failed())))
     }
 }
 
@@ -52,6 +53,7 @@ pub type BorrowedEntry<'c> = (&'c [u8], &'c [u8]);
 
 /// A cursor over history that can skip entries.
 pub struct Cursor<'v> {
+    engine: &'v Engine,
     tables: rocksdb::DBRawIterator<'v>,
     /// The current entry of the runs. `runs` yields the following ones.
     of_runs: Option<Entry>,
@@ -63,7 +65,7 @@ impl Cursor<'_> {
     pub fn entry(&self) -> Result<Option<BorrowedEntry<'_>>, StorageError> {
         let of_tables = self.tables.item();
         if of_tables.is_none() {
-            self.tables.status().map_err(failed)?;
+            self.tables.status().map_err(self.engine.failed())?;
         }
         let of_runs = self.of_runs.iter().map(|(key, value)| (&key[..], &value[..]));
         Ok(of_runs.chain(of_tables).min_by_key(|(key, _)| *key))

@@ -7,7 +7,7 @@ use rocksdb::{WriteBatch, WriteOptions};
 
 use super::deferred::{Generation, Slice, Update};
 use super::recent::{self, Key as Id, Value as Receipt};
-use super::{Database, Family, Run, StorageError, failed};
+use super::{Database, Family, Run, StorageError};
 
 /// When effects of blocks go into the database.
 pub(super) enum Effects {
@@ -209,7 +209,7 @@ fn write(database: &Database, batch: WriteBatch, receipts: &[(Id, Receipt)], syn
     let mut options = WriteOptions::default();
     options.set_sync(sync);
     if receipts.is_empty() {
-        return database.db.write_opt(batch, &options).map_err(failed);
+        return database.db.write_opt(batch, &options).map_err(database.db.failed());
     }
     database.recent.write(&database.db, (batch, &options), receipts)
 }

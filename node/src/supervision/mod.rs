@@ -1,4 +1,5 @@
 //! Stops the node when one of its threads or tasks ends unexpectedly, so that it never runs with a part missing.
+//! `storage` also reports a damaged database here, so that the result does not depend on the reader.
 //!
 //! Every spawn states how long its work lasts, which `structure_tests.rs` enforces:
 //!
@@ -18,6 +19,7 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::thread::{self, JoinHandle};
 
+use bizra_ledger::StorageError;
 use bizra_proto::exit::{ExitReason, Termination};
 use futures::FutureExt as _;
 use tokio::sync::watch;
@@ -29,17 +31,23 @@ tokio::task_local! {
     static CURRENT: Supervisor;
 }
 
-/// How a thread or task ended.
+/// How a thread or task ended, or the damage that it found.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TaskError {
     #[error("the task `{0}` ended unexpectedly")]
     Ended(&'static str),
     #[error("the task `{0}` panicked: {1}")]
     Panicked(&'static str, String),
+    #[error("the database is damaged: {0}")]
+    Damaged(String),
 }
 
 impl From<TaskError> for Termination {
     fn from(error: TaskError) -> Self {
+        if let TaskError::Damaged(what) = error {
+            return StorageError::Corrupt(what).into();
+        }
+
         // Programs match `ExitReason` exhaustively, so this shares the reason of other failures that a restart repairs.
         let message = format!("{error}; this is a bug: restart the node, and report it with the log");
         Self { reason: ExitReason::StorageFailed, message }
@@ -62,15 +70,21 @@ impl Supervisor {
         let _ = self.0.subscribe().wait_for(Option::is_some).await;
     }
 
-    /// The first panic, or else the first task that ended. A panic closes channels while it unwinds, so other tasks may
-    /// end before it is recorded.
+    /// The first panic or damage, or else the first task that ended. A panic closes channels while it unwinds, so other
+    /// tasks may end before it is recorded.
     pub(crate) fn failure(&self) -> Option<TaskError> {
         self.0.borrow().clone()
     }
 
+    /// Stops the node, because a file of its database is damaged.
+    pub(crate) fn report_damage(&self, what: &str) {
+        self.record(TaskError::Damaged(what.to_owned()));
+    }
+
     fn record(&self, error: TaskError) {
         self.0.send_modify(|first| {
-            if matches!((&*first, &error), (None, _) | (Some(TaskError::Ended(_)), TaskError::Panicked(..))) {
+            let is_cause = |error: &TaskError| !matches!(error, TaskError::Ended(_));
+            if first.as_ref().is_none_or(|first| is_cause(&error) && !is_cause(first)) {
                 *first = Some(error);
             }
         });

@@ -93,6 +93,10 @@ impl Devnet {
         self.nodes.remove(&node).unwrap().stop();
     }
 
+    pub(crate) fn exit_code(&mut self, node: usize) -> Option<i32> {
+        self.nodes.get_mut(&node).unwrap().exit_code()
+    }
+
     pub(crate) fn pid(&self, node: usize) -> u32 {
         self.nodes[&node].id()
     }

@@ -18,7 +18,7 @@ fn pruning_devnet(full_nodes: u16) -> Devnet {
     devnet
 }
 
-fn configure(devnet: &Devnet, node: usize, change: impl FnOnce(&mut Configuration)) {
+pub(super) fn configure(devnet: &Devnet, node: usize, change: impl FnOnce(&mut Configuration)) {
     let mut configuration = devnet.configuration(node);
     change(&mut configuration);
     fs::write(devnet.configuration_file(node), toml::to_string(&configuration).unwrap()).unwrap();

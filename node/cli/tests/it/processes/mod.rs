@@ -8,6 +8,7 @@ mod bandwidth;
 mod capacity;
 mod copied;
 mod damaged_backup;
+mod damaged_database;
 mod devnet;
 mod fence;
 mod health;
