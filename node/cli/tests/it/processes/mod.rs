@@ -33,6 +33,7 @@ mod protocol;
 mod recover;
 mod relay;
 mod released;
+mod released_wallets;
 mod repeats;
 mod retention;
 mod review;
