@@ -42,8 +42,7 @@ pub enum Pace {
     Expedited,
 }
 
-/// A suspected leader that has voted gets the full timeout after this many turns, then after twice as many, and so on
-/// (T3).
+/// A suspected leader that votes gets the full timeout after this many turns, then after twice as many, and so on (T3).
 const FULL_TIMEOUT_TURN_FIRST: u32 = 8;
 
 /// It also gets the full timeout at every multiple of this many turns.
@@ -61,7 +60,7 @@ const AVERAGE_VIEWS: u64 = 8;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pacing {
     /// The number of consecutive views that were nullified, or that this node voted to nullify before they were
-    /// notarized. A finalization resets it.
+    /// notarized. The views of silent leaders do not count. A finalization resets it.
     failed: u32,
     /// Leaders whose last view was nullified.
     suspects: BTreeMap<ValidatorIndex, Suspect>,
@@ -72,26 +71,33 @@ pub(crate) struct Pacing {
 /// A leader that may be slow, down or Byzantine.
 #[derive(Clone, Copy, Debug, Default)]
 struct Suspect {
-    /// Turns since its last success.
+    /// Nullified turns since its last success, without those in which it was silent.
     turns: u32,
-    /// The leader has voted since it last had the full timeout, so it is running.
+    /// The leader has voted since its last turn, so it is running.
     was_heard: bool,
 }
 
 impl Suspect {
+    /// Returns true if the leader gets the full timeout in its next turn, in case it is only slow.
     fn has_full_turn(self) -> bool {
-        let is_due = self.turns >= FULL_TIMEOUT_TURN_FIRST && self.turns.is_power_of_two()
-            || self.turns.is_multiple_of(FULL_TIMEOUT_TURN);
-        self.was_heard && is_due
+        let is_doubling_turn = self.turns >= FULL_TIMEOUT_TURN_FIRST && self.turns.is_power_of_two();
+        is_doubling_turn || self.turns.is_multiple_of(FULL_TIMEOUT_TURN)
     }
 }
 
 impl Pacing {
+    /// Records a nullified view.
     pub(crate) fn view_nullified(&mut self, leader: ValidatorIndex) {
+        // A longer timeout cannot help a leader that is down, and would only delay the leaders after it.
+        if self.is_silent(leader) {
+            return;
+        }
+
         self.failed = self.failed.saturating_add(1);
+
         let suspect = self.suspects.entry(leader).or_default();
-        suspect.was_heard &= !suspect.has_full_turn();
         suspect.turns = suspect.turns.saturating_add(1);
+        suspect.was_heard = false;
     }
 
     /// Returns the state to carry into the next epoch. `index` maps each remaining validator to its new index.
@@ -105,7 +111,7 @@ impl Pacing {
         self.suspects.contains_key(&leader)
     }
 
-    /// Returns true for a suspected leader that has not voted since it last had the full timeout.
+    /// Returns true for a suspected leader that has not voted since its last turn.
     pub(crate) fn is_silent(&self, leader: ValidatorIndex) -> bool {
         self.suspects.get(&leader).is_some_and(|suspect| !suspect.was_heard)
     }
@@ -139,18 +145,16 @@ impl Pacing {
 
     /// Returns the timeout for this leader, in milliseconds.
     pub(crate) fn timeout(&self, timing: &Timing, leader: ValidatorIndex) -> u64 {
-        if self.failed == 0 || planted(Bug::TimerNoBackOff) {
-            return match self.suspects.get(&leader) {
-                Some(suspect) if !suspect.has_full_turn() => self.suspected_timeout(timing.base_milliseconds),
-                _ => timing.base_milliseconds,
-            };
+        let failed = if planted(Bug::TimerNoBackOff) { 0 } else { self.failed };
+        let is_short_turn = self.suspects.get(&leader).is_some_and(|suspect| !suspect.has_full_turn());
+        if self.is_silent(leader) || (is_short_turn && failed == 0) {
+            return self.suspected_timeout(timing.base_milliseconds);
         }
-        let factor = 1_u64.checked_shl(self.failed).unwrap_or(u64::MAX);
+
+        let factor = 1_u64.checked_shl(failed).unwrap_or(u64::MAX);
         timing.base_milliseconds.saturating_mul(factor).min(timing.cap_milliseconds)
     }
-}
 
-impl Pacing {
     fn suspected_timeout(&self, base: u64) -> u64 {
         let Some(usual) = self.usual else { return base / 4 };
         (SUSPECTED_FACTOR.saturating_mul(usual) / 1_000).clamp(base / SUSPECTED_DIVISOR_MAX, base)
@@ -169,6 +173,7 @@ mod tests {
         assert_eq!(pacing.timeout(&timing, leader), 1_000);
         for expected in [2_000, 4_000, 8_000, 8_000] {
             pacing.view_nullified(leader);
+            pacing.voted(leader);
             assert_eq!(pacing.timeout(&timing, leader), expected);
         }
         pacing.block_finalized();
@@ -211,7 +216,39 @@ mod tests {
         let whole: Vec<usize> = (1..).zip(turns(200, true)).filter(|(_, time)| *time == 1_000).map(|of| of.0).collect();
         assert_eq!(whole, [8, 16, 32, 64, 128, 192]);
         let whole = turns(200, false).iter().filter(|timeout| **timeout == 1_000).count();
-        assert_eq!(whole, 1, "a leader that has stopped voting gets only one more full timeout");
+        assert_eq!(whole, 0, "a leader that has stopped voting gets no full timeout");
+    }
+
+    #[test]
+    fn silent_leaders_get_the_short_timeout_after_any_failures_and_delay_no_other_leader() {
+        let timing = Timing::default();
+        let mut pacing = Pacing::default();
+        let neighbors = [4, 5, 6].map(ValidatorIndex);
+        let running = ValidatorIndex(0);
+        pacing.record_view_duration(30);
+        for leader in neighbors {
+            pacing.view_nullified(leader);
+        }
+        assert_eq!(neighbors.map(|leader| pacing.timeout(&timing, leader)), [90; 3]);
+
+        pacing.block_finalized();
+        for leader in neighbors {
+            assert_eq!(pacing.timeout(&timing, leader), 90);
+            pacing.view_nullified(leader);
+        }
+        assert_eq!(pacing.timeout(&timing, running), 1_000);
+    }
+
+    #[test]
+    fn a_suspected_leader_that_voted_and_then_stopped_is_silent_after_one_turn() {
+        let mut pacing = Pacing::default();
+        let leader = ValidatorIndex(2);
+        pacing.view_nullified(leader);
+        pacing.voted(leader);
+        assert!(!pacing.is_silent(leader));
+
+        pacing.view_nullified(leader);
+        assert!(pacing.is_silent(leader));
     }
 
     #[test]
