@@ -99,6 +99,8 @@ pub enum Input {
     Tick,
     /// A decoded message from a peer.
     Message(NodeIndex, PeerMessage),
+    /// A new connection to a peer is open.
+    Connected(NodeIndex),
     /// A peer has proven that it holds this key, which replaces any key that it held before. `None` means that the peer
     /// is gone.
     Holder(NodeIndex, Option<PublicKey>),
@@ -164,9 +166,10 @@ pub enum Halt {
     /// S3: the signing record is unusable or rejects the votes.
     #[error(transparent)]
     Record(#[from] RecordError),
-    /// S5: another copy of the key has signed.
+    /// S5: the key has signed a vote that its record lacks.
     #[error(
-        "a peer holds a vote of this key in view {1} of epoch {0} that is not in the signing record: rotate the key"
+        "this key has signed a vote in view {1} of epoch {0} that is not in the signing record, so the data directory was \
+         reverted or the key was copied: replace the key, or restart the chain if a third of the power is affected"
     )]
     SignedElsewhere(Epoch, View),
     /// P3: this node does not support the epoch's protocol version.
@@ -298,6 +301,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             now,
             wall_milliseconds,
         };
+        driver.stop_if_signed_elsewhere()?;
         for batch in recovered.batches.into_iter().filter(|_| !planted(Bug::UnorderedBatchLost)) {
             let (digest, author) = (driver.digest_of(&batch), driver.author(&batch));
             driver.data.hold(now, digest, batch, author);
@@ -337,6 +341,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             match input {
                 Input::Tick => self.turn.push_event(Event::Tick),
                 Input::Message(from, message) => self.receive(from, message)?,
+                Input::Connected(node) => self.query_highest_vote(Destination::One(node)),
                 Input::Holder(node, key) => self.note_holder(node, key),
                 Input::Payload(payload) => self.add_payload(payload),
                 Input::BatchVerified(digest, batch, valid) => self.batch_verified(digest, batch, valid)?,
@@ -463,7 +468,12 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         Ok(signed)
     }
 
-    fn write(&mut self, changes: Vec<Change>, signing: Vec<BlockWrite>, sync: bool) -> Result<(), DiskError> {
+    pub(crate) fn write(
+        &mut self,
+        changes: Vec<Change>,
+        signing: Vec<BlockWrite>,
+        sync: bool,
+    ) -> Result<(), DiskError> {
         match self.disk.commit(changes, signing, sync) {
             Err(DiskError::Failed(_)) if planted(Bug::WriteErrorIgnored) => Ok(()),
             result => result,

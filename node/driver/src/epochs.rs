@@ -13,6 +13,7 @@ use crate::driver::{Driver, Halt, NodeIndex, Settings};
 use crate::ports::{Disk, DiskError, Keys};
 use crate::roster::Roster;
 use crate::signing_record::SigningRecord;
+use crate::wire::PeerMessage;
 
 /// The maximum number of next-epoch messages buffered for one peer (R4). Without the limit, a peer could fill memory
 /// with messages for an epoch that may never start. Dropped messages are resent by the peer.
@@ -255,7 +256,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let early = std::mem::take(&mut self.early);
         for (from, NextEpochBuffer { messages, batches, .. }) in early {
             for message in messages {
-                self.turn.push_message(from, message);
+                self.receive(from, PeerMessage::Consensus(message))?;
             }
             for batch in batches {
                 self.receive_batch(from, batch)?;

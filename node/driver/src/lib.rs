@@ -70,10 +70,12 @@
 //!   and the signing record once, in parallel. For a finalize vote, the notarization that justifies it is made durable
 //!   first. A failed sync stops the driver without a retry, and nothing from that turn is sent.
 //! * **S3** ([`signing_record`]) The record has checksummed slots, two copies of each, and a floor.
+//! * **S5** (`own_votes`) A verified vote of this node's key that the record lacks stops the node, from any peer and at
+//!   any time ([`Halt::SignedElsewhere`]). The record keeps this finding, so the node also stops at every later start.
 //! * **S5** (`startup`, `signer`) After startup, nothing new is signed until a quorum, including this node, has
-//!   reported the highest vote of this node's key. A vote that the record lacks stops the node
-//!   ([`Halt::SignedElsewhere`]). A fenced node ([`Fence`]) sends no such request and signs nothing; lifting the fence
-//!   counts as a startup. The highest votes of other keys are persisted with the next write, and within one second.
+//!   reported the highest vote of this node's key. A fenced node ([`Fence`]) sends no such request and signs nothing;
+//!   lifting the fence counts as a startup. The highest votes of other keys are persisted with the next write, and
+//!   within one second.
 //!
 //! ## Bounds (R4)
 //!
@@ -107,6 +109,7 @@ mod forwarding;
 #[cfg(test)]
 mod golden;
 mod origin_queues;
+mod own_votes;
 mod pacing;
 mod peers;
 mod ports;

@@ -3,12 +3,11 @@
 use bizra_chain::{Batch, PublicKey};
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Digest, Height, View};
-use bizra_simplex::{Certificate, Event, Message, SignedVote};
+use bizra_simplex::{Certificate, Event, Message};
 
 use crate::availability::HELD_MAX;
 use crate::driver::{Destination, Driver, Halt, NodeIndex};
 use crate::ports::{Disk, Keys};
-use crate::startup::LockOutcome;
 use crate::wire::PeerMessage;
 
 /// The rate-limit window for hints, in milliseconds. At most [`HELD_MAX`] of the missing batches that a peer mentions
@@ -56,6 +55,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     }
 
     pub(crate) fn receive(&mut self, from: NodeIndex, message: PeerMessage) -> Result<(), Halt> {
+        self.check_own_votes(&message)?;
+
         match message {
             PeerMessage::Consensus(message) => self.receive_consensus(from, message),
             PeerMessage::Batch(batch) => self.receive_batch(from, batch)?,
@@ -118,7 +119,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 let highest = self.signer.highest_vote(key);
                 self.turn.send(Destination::One(from), PeerMessage::HighestVote(key, highest));
             }
-            PeerMessage::HighestVote(key, highest) => self.handle_highest_vote(from, key, highest)?,
+            PeerMessage::HighestVote(key, highest) => self.note_highest_vote_response(from, key, highest),
             // The node serves and downloads snapshots outside the driver.
             PeerMessage::FetchBoundaries(_)
             | PeerMessage::Boundaries(..)
@@ -208,33 +209,6 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         Ok(())
     }
 
-    fn handle_highest_vote(
-        &mut self,
-        from: NodeIndex,
-        key: PublicKey,
-        highest: Option<SignedVote>,
-    ) -> Result<(), Halt> {
-        if self.core.config().me.is_none() || self.signer.record().is_none() {
-            return Ok(());
-        }
-        let Some(from) = self.roster().and_then(|roster| roster.validator(from)) else { return Ok(()) };
-        if key == self.signer.stamp() {
-            self.signer.note_present(from);
-            return Ok(());
-        }
-        // A response counts only if the vote has a valid signature of this key, whichever index the key had then.
-        let valid = |vote: SignedVote| self.keys.verify(&[(key, self.signed_bytes(&vote), vote.signature)]);
-        if self.keys.public_key() != Some(key) || highest.is_some_and(|vote| !valid(vote)) {
-            return Ok(());
-        }
-        match self.signer.answer(from, highest, self.core.config()) {
-            LockOutcome::Wait => {}
-            LockOutcome::Open => self.release_signing(),
-            LockOutcome::Elsewhere(vote) => return Err(Halt::SignedElsewhere(vote.vote.epoch, vote.vote.view)),
-        }
-        Ok(())
-    }
-
     /// Allows the core to sign once the peers have responded (S5) and this node has caught up. Votes from far behind
     /// are useless, and after the loss of a database only the signing record would keep the node from signing in an old
     /// view.
@@ -271,12 +245,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
 
     /// Runs the periodic work that is due.
     pub(crate) fn timers(&mut self) {
-        if self.signer.ask_now(self.now)
-            && let Some(key) = self.keys.public_key()
-        {
-            self.turn.send(Destination::All, PeerMessage::FetchHighestVote(self.signer.stamp()));
-            self.turn.send(Destination::All, PeerMessage::FetchHighestVote(key));
-        }
+        self.query_peers_when_due();
         self.remind();
         if self.forwarding.due().is_some_and(|due| due <= self.now) {
             self.forward();

@@ -118,4 +118,9 @@ pub trait Keys {
 
     /// Verifies signatures as a batch. Returns true if all of them are valid.
     fn verify(&self, checks: &[(PublicKey, Vec<u8>, Signature)]) -> bool;
+
+    /// Returns true if this node's consensus key made the signature, here or elsewhere (S5).
+    fn has_signed(&self, message: Vec<u8>, signature: Signature) -> bool {
+        self.public_key().is_some_and(|key| self.verify(&[(key, message, signature)]))
+    }
 }

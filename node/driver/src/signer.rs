@@ -11,8 +11,14 @@ use bizra_simplex::{Config, SignedVote, State, Vote, VoteKind};
 
 use crate::driver::{Fence, Signing};
 use crate::ports::Change;
-use crate::signing_record::{BlockWrite, RecordError, SigningRecord};
-use crate::startup::{Lock, LockOutcome, stamp};
+use crate::signing_record::{BlockWrite, Moment, RecordError, SigningRecord};
+use crate::startup::{Lock, stamp};
+
+/// The time between two queries for this key's highest vote while the lock waits for responses, in milliseconds.
+const LOCKED_QUERY_INTERVAL: u64 = 500;
+
+/// The same once the lock is open. These queries replace lost ones, and find a copy of the key that started later.
+const OPEN_QUERY_INTERVAL: u64 = 10_000;
 
 /// The signing state of this node.
 pub(crate) struct Signer {
@@ -21,6 +27,8 @@ pub(crate) struct Signer {
     lock: Lock,
     /// Distinguishes the requests of this start from those of earlier starts.
     stamp: PublicKey,
+    /// When all peers were last queried for this key's highest vote.
+    last_query: Option<Millis>,
     /// Returns true if the current core has been notified that it may sign.
     released: bool,
     highest_votes: BTreeMap<PublicKey, SignedVote>,
@@ -41,6 +49,7 @@ impl Signer {
             record,
             lock: Lock::new(fence, config.me, &config.validators),
             stamp: stamp(wall_milliseconds),
+            last_query: None,
             released: false,
             highest_votes: highest_votes.into_iter().collect(),
             unwritten_votes: BTreeSet::new(),
@@ -75,6 +84,7 @@ impl Signer {
         let voted = self.record.as_ref().is_some_and(|record| record.knows(ended));
         if !(matches!(self.lock, Lock::Open) && voted && config.me.is_some()) {
             self.lock = Lock::new(fence, config.me, &config.validators);
+            self.last_query = None;
         }
         self.released = false;
     }
@@ -86,14 +96,18 @@ impl Signer {
         release
     }
 
-    /// Returns true if the peers must be queried (again) now, and schedules the next query.
-    pub(crate) fn ask_now(&mut self, now: Millis) -> bool {
-        self.lock.ask_now(now)
+    /// Returns the time of the next query of all peers, or `None` for a node that signs nothing and asks no peer.
+    pub(crate) fn next_query(&self) -> Option<Millis> {
+        let interval = match self.lock {
+            Lock::NotAValidator | Lock::Fenced => return None,
+            Lock::Asking { .. } => LOCKED_QUERY_INTERVAL,
+            Lock::Open => OPEN_QUERY_INTERVAL,
+        };
+        Some(self.last_query.map_or(Millis(0), |last| last.plus(interval)))
     }
 
-    /// Returns the time of the next query, while the lock waits for responses.
-    pub(crate) fn next_query(&self) -> Option<Millis> {
-        self.lock.next_query()
+    pub(crate) fn note_query(&mut self, now: Millis) {
+        self.last_query = Some(now);
     }
 
     /// Records that a validator responded to the request for this start's stamp.
@@ -101,10 +115,26 @@ impl Signer {
         self.lock.note_present(from);
     }
 
-    /// Handles a validator's report of the highest vote of this node's key. The caller has verified the signature.
-    pub(crate) fn answer(&mut self, from: ValidatorIndex, highest: Option<SignedVote>, config: &Config) -> LockOutcome {
-        let (Some(me), Some(record)) = (config.me, &self.record) else { return LockOutcome::Wait };
-        self.lock.answer(from, highest, me, &config.validators, record)
+    /// Records that a validator knows no vote of this node's key that the record lacks.
+    pub(crate) fn note_answer(&mut self, from: ValidatorIndex, config: &Config) {
+        if let Some(me) = config.me {
+            self.lock.note_answer(from, me, &config.validators);
+        }
+    }
+
+    /// Returns true if this node has a signing record, and its key cannot have signed the vote on this volume.
+    pub(crate) fn record_lacks(&self, vote: &Vote) -> bool {
+        self.record.as_ref().is_some_and(|record| record.lacks(vote))
+    }
+
+    /// Notes in the record that its key has signed this vote elsewhere. Returns the blocks to write, one at a time.
+    pub(crate) fn note_signed_elsewhere(&mut self, vote: &Vote) -> impl Iterator<Item = BlockWrite> + use<> {
+        self.record.as_mut().map(|record| record.note_signed_elsewhere(vote)).into_iter().flatten()
+    }
+
+    /// Returns the epoch and view of a vote that this key has signed elsewhere, if one is known.
+    pub(crate) fn signed_elsewhere(&self) -> Option<Moment> {
+        self.record.as_ref()?.signed_elsewhere()
     }
 
     /// Reserves votes in the signing record. The returned blocks must be synced before the votes are signed (S2).

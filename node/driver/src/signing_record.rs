@@ -6,6 +6,9 @@
 //! A slot holds the votes of one turn, a sequence number and a floor. The floor is the highest epoch and view in any
 //! slot that has been overwritten or will be overwritten by the next write. Nothing new may be signed at or below the
 //! floor, which makes it safe to overwrite old slots.
+//!
+//! The header holds the [`Binding`]. Once the key is known to have signed elsewhere (S5), the epoch and view of that
+//! vote follow it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -68,6 +71,13 @@ pub enum RecordError {
 /// An epoch and a view in it, ordered chronologically.
 pub type Moment = (Epoch, View);
 
+#[derive(Clone, Copy, Debug)]
+struct Header {
+    binding: Binding,
+    /// When this key signed a vote that the record lacks.
+    unrecorded: Option<Moment>,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Slot {
     sequence: u64,
@@ -78,6 +88,7 @@ struct Slot {
 /// The record in memory. Every change returns the blocks to write and sync.
 #[derive(Clone, Debug)]
 pub struct SigningRecord {
+    header: Header,
     slots: BTreeMap<u64, Slot>,
     /// The votes of all slots.
     votes: BTreeSet<Vote>,
@@ -88,8 +99,7 @@ pub struct SigningRecord {
 impl SigningRecord {
     /// Returns all blocks of a new record file, in order. Use it only for a key that has never signed.
     pub fn create(binding: &Binding) -> Vec<BlockWrite> {
-        let header = seal(&header(binding));
-        let mut blocks = vec![(0, header.clone()), (1, header)];
+        let mut blocks = Header { binding: *binding, unrecorded: None }.copies().to_vec();
         let zeros = Arc::new([0; BLOCK_BYTES]);
         blocks.extend((2..FILE_BLOCKS).map(|index| (index, Arc::clone(&zeros))));
         blocks
@@ -103,9 +113,10 @@ impl SigningRecord {
         if blocks.len() as u64 != FILE_BLOCKS {
             return Err(RecordError::Size(blocks.len() as u64));
         }
-        let found =
-            [&blocks[0], &blocks[1]].into_iter().find_map(|block| open_seal(block)).ok_or(RecordError::Header)?;
-        let found = read_header(found).ok_or(RecordError::Header)?;
+        // The copies differ if a crash interrupted `note_signed_elsewhere`.
+        let headers = blocks[..2].iter().filter_map(|block| open_seal(block).and_then(Header::read));
+        let header = headers.max_by_key(|header| header.unrecorded).ok_or(RecordError::Header)?;
+        let found = header.binding;
         for (same, what) in [
             (found.genesis_hash == binding.genesis_hash, "chain"),
             (found.volume == binding.volume, "volume"),
@@ -142,7 +153,7 @@ impl SigningRecord {
         }
         let floor = slots.values().map(|slot| slot.floor).max().unwrap_or_default();
         let votes = slots.values().flat_map(|slot| slot.votes.iter().copied()).collect();
-        Ok(Self { slots, votes, next_sequence, floor })
+        Ok(Self { header, slots, votes, next_sequence, floor })
     }
 
     /// Reserves votes that are about to be signed. Returns the blocks to write and sync before signing. Votes that are
@@ -191,14 +202,33 @@ impl SigningRecord {
         self.votes.contains(vote)
     }
 
+    /// Returns true if this key cannot have signed the vote on this volume. Every vote is recorded before it is signed
+    /// (S2), and stays recorded until the floor covers it.
+    pub fn lacks(&self, vote: &Vote) -> bool {
+        moment(vote) > self.floor && !self.contains(vote)
+    }
+
+    /// Notes that this key has signed a vote that the record lacks (S5). Returns both copies of the header. Write and
+    /// sync one after the other, so that a power failure cannot tear both.
+    pub fn note_signed_elsewhere(&mut self, vote: &Vote) -> [BlockWrite; 2] {
+        self.header.unrecorded = self.header.unrecorded.max(Some(moment(vote)));
+        self.header.copies()
+    }
+
+    /// Returns when this key has signed elsewhere, unless a chain restart has since raised the floor above that vote.
+    pub fn signed_elsewhere(&self) -> Option<Moment> {
+        self.header.unrecorded.filter(|moment| *moment > self.floor)
+    }
+
     /// Returns all recorded votes.
     pub fn votes(&self) -> impl Iterator<Item = &Vote> {
         self.votes.iter()
     }
 
-    /// Returns the highest epoch and view with a recorded vote, or the floor if that is higher.
+    /// Returns the highest epoch and view in which the key is known to have voted, or the floor if that is higher.
     pub fn latest(&self) -> Moment {
-        self.votes.last().map(moment).unwrap_or_default().max(self.floor)
+        let latest_vote = self.votes.last().map(moment).max(self.header.unrecorded);
+        latest_vote.unwrap_or_default().max(self.floor)
     }
 
     /// Returns the epoch and view at or below which nothing new is signed.
@@ -242,18 +272,33 @@ fn only_first_slot_torn(blocks: &[impl std::ops::Deref<Target = [u8; BLOCK_BYTES
     })
 }
 
-fn header(binding: &Binding) -> Vec<u8> {
-    [&MAGIC[..], &[VERSION], &binding.genesis_hash.0, &binding.volume.0, &binding.public_key].concat()
+impl Header {
+    fn copies(&self) -> [BlockWrite; 2] {
+        let Binding { genesis_hash, volume, public_key } = self.binding;
+        let mut body = [&MAGIC[..], &[VERSION], &genesis_hash.0, &volume.0, &public_key].concat();
+        if let Some((epoch, view)) = self.unrecorded {
+            body.extend_from_slice(&epoch.0.to_be_bytes());
+            body.extend_from_slice(&view.0.to_be_bytes());
+        }
+
+        let block = seal(&body);
+        [(0, block.clone()), (1, block)]
+    }
+
+    fn read(body: &[u8]) -> Option<Self> {
+        let rest = body.strip_prefix(MAGIC)?.strip_prefix(&[VERSION])?;
+        let mut reader = Reader::new(Bytes::copy_from_slice(rest));
+        let binding = Binding {
+            genesis_hash: reader.digest().ok()?,
+            volume: reader.digest().ok()?,
+            public_key: reader.digest().ok()?.0,
+        };
+        Some(Self { binding, unrecorded: read_moment(&mut reader) })
+    }
 }
 
-fn read_header(body: &[u8]) -> Option<Binding> {
-    let rest = body.strip_prefix(MAGIC)?.strip_prefix(&[VERSION])?;
-    let mut reader = Reader::new(Bytes::copy_from_slice(rest));
-    Some(Binding {
-        genesis_hash: reader.digest().ok()?,
-        volume: reader.digest().ok()?,
-        public_key: reader.digest().ok()?.0,
-    })
+fn read_moment(reader: &mut Reader) -> Option<Moment> {
+    Some((Epoch(reader.u64().ok()?), View(reader.u64().ok()?)))
 }
 
 fn encode_slot(slot: &Slot) -> Vec<u8> {
@@ -271,7 +316,7 @@ fn encode_slot(slot: &Slot) -> Vec<u8> {
 fn read_slot(body: &[u8]) -> Option<Slot> {
     let mut reader = Reader::new(Bytes::copy_from_slice(body));
     let sequence = reader.u64().ok()?;
-    let floor = (Epoch(reader.u64().ok()?), View(reader.u64().ok()?));
+    let floor = read_moment(&mut reader)?;
     let count = reader.u8().ok()?;
     let votes = (0..count).map(|_| reader.vote().ok()).collect::<Option<_>>()?;
     reader.end().ok()?;
@@ -322,6 +367,42 @@ mod tests {
     fn write(file: &mut [Box<[u8; BLOCK_BYTES]>], writes: Vec<BlockWrite>) {
         for (index, block) in writes {
             *file[index as usize] = *block;
+        }
+    }
+
+    #[test]
+    fn a_record_never_lacks_a_vote_that_it_reserved() {
+        let mut file = fresh();
+        let mut record = SigningRecord::open(&BINDING, &file).unwrap();
+        let last = 2 * SLOTS + 7;
+        for view in 1..=last {
+            write(&mut file, record.reserve(&[vote(view)]).unwrap());
+            assert!((1..=view).all(|earlier| !record.lacks(&vote(earlier))), "after view {view}");
+        }
+
+        // A power failure destroys both copies of the slot that the next write overwrites.
+        let next = (last + 1) % SLOTS;
+        for index in [2 + next, 2 + SLOTS + next] {
+            file[index as usize].fill(0x5a);
+        }
+        let again = SigningRecord::open(&BINDING, &file).unwrap();
+        assert!((1..=last).all(|view| !again.lacks(&vote(view))));
+        assert!(again.lacks(&vote(last + 1)) && again.lacks(&rival(last)));
+    }
+
+    #[test]
+    fn a_vote_signed_elsewhere_is_remembered_until_a_chain_restart() {
+        for copy in 0..2 {
+            let mut file = fresh();
+            let mut record = SigningRecord::open(&BINDING, &file).unwrap();
+            write(&mut file, vec![record.note_signed_elsewhere(&vote(9))[copy].clone()]);
+
+            let mut again = SigningRecord::open(&BINDING, &file).unwrap();
+            assert_eq!(again.signed_elsewhere(), Some((Epoch(0), View(9))), "copy {copy}");
+            assert_eq!(again.latest(), (Epoch(0), View(9)));
+
+            write(&mut file, again.raise_floor((Epoch(3), View(0))));
+            assert_eq!(SigningRecord::open(&BINDING, &file).unwrap().signed_elsewhere(), None);
         }
     }
 

@@ -194,7 +194,7 @@ bugs! {
     RequestsRepeated = "requests_repeated",
     /// S3: checksums of slots are not compared.
     ChecksumIgnored = "checksum_ignored",
-    /// S5: the highest votes that peers report are not compared with the signing record.
+    /// S5: a node's own votes that peers send are not compared with the signing record.
     ClaimUnchecked = "claim_unchecked",
     /// S5: a validator signs before any peer has responded.
     ClaimNotAwaited = "claim_not_awaited",

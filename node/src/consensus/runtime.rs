@@ -456,6 +456,7 @@ fn input(
             Some(Input::Holder(peer.0, Some(PublicKey(key))))
         }
         NetworkEvent::Removed(peer) => Some(Input::Holder(peer.0, None)),
-        NetworkEvent::Connected(_) | NetworkEvent::Disconnected(_) => None,
+        NetworkEvent::Connected(peer) => Some(Input::Connected(peer.0)),
+        NetworkEvent::Disconnected(_) => None,
     }
 }

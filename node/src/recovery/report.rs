@@ -46,8 +46,8 @@ pub struct Report {
     /// otherwise, because earlier releases reject it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_nonce: bool,
-    /// True if the keys were created on another volume, so that they may have signed more than this volume shows. The
-    /// field is absent otherwise.
+    /// True if the keys were created on another volume or have signed elsewhere, so that they may have signed more than
+    /// this volume shows. The field is absent otherwise.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_copy: bool,
     /// The epoch and view of this key's latest recorded vote.
@@ -123,6 +123,8 @@ pub fn report(configuration: &Configuration) -> Result<Report, RecoveryError> {
     }
     let record = volume.record()?;
     let survey = volume.survey(None)?.ok_or_else(no_chain)?;
+    let is_other_volume = volume.signer.volume_id()? != configuration.volume_id;
+    let has_signed_elsewhere = record.as_ref().is_some_and(|record| record.signed_elsewhere().is_some());
     let hex = |digest: Digest| digest.to_string();
     let mut validators = Vec::new();
     for member in &survey.set.members {
@@ -151,7 +153,7 @@ pub fn report(configuration: &Configuration) -> Result<Report, RecoveryError> {
         certificate: encode_certificate(&survey.certificate),
         state_commitment: hex(survey.ledger.state_commitment()),
         needs_nonce: Protocol::known(Version(survey.set.version)).is_some_and(|known| known.rules().has_restart_nonce),
-        is_copy: volume.signer.volume_id()? != configuration.volume_id,
+        is_copy: is_other_volume || has_signed_elsewhere,
         latest_vote: record.as_ref().map(|record| reported(record.latest())),
         latest_finalize: record
             .as_ref()

@@ -133,8 +133,8 @@ reasons! {
     // The validator has no registered key.
     // Action: [Runbook](../runbooks/lost-volume.md)
     NoKey,
-    // Another copy of the key has signed, so this copy can no longer sign.
-    // Action: [Runbook](../runbooks/crash-loop.md)
+    // The volume was reverted or another copy of the key has signed, so this copy can no longer sign.
+    // Action: [Runbook](../runbooks/signed-elsewhere.md)
     SignedElsewhere,
     // A write to the volume failed, or a background task ended.
     // Action: Read the message. After a failed write, check the volume and its host.

@@ -1,6 +1,8 @@
 //! Integration tests of the driver, grouped by topic.
 #![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
+mod own_votes;
 mod restart;
 mod scheduler;
+mod scripted;
 mod turns;

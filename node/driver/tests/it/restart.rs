@@ -11,10 +11,13 @@ use std::sync::Arc;
 use bizra_chain::{Batch, Member, PublicKey, RESTART_EPOCHS, Restart, Restarts};
 use bizra_driver::signing_record::{BLOCK_BYTES, Binding, BlockWrite, SigningRecord};
 use bizra_driver::wire::PeerMessage;
-use bizra_driver::{Change, Destination, Disk, DiskError, Driver, Fence, Input, Keys, Output, Recovered, Settings};
-use bizra_simplex::types::{Digest, Epoch, Height, Millis, Power, Signature, View};
+use bizra_driver::{
+    Change, Destination, Disk, DiskError, Driver, Fence, Halt, Input, Keys, Output, Recovered, Settings,
+};
+use bizra_simplex::types::{Digest, Epoch, Height, Millis, Power, Signature, ValidatorIndex, View};
 use bizra_simplex::{
-    Anchor, Block, Certificate, Checkpoint, Protocol, Record, Reputation, SignedVote, Timing, Version, VoteKind,
+    Anchor, Block, Certificate, Checkpoint, Message, Protocol, Record, Reputation, SignedVote, Timing, Version, Vote,
+    VoteKind,
 };
 use sha2::{Digest as _, Sha256};
 
@@ -396,6 +399,58 @@ fn a_restart_at_any_moment_keeps_what_was_final_and_the_old_validators_finalize_
         assert!(kept && single && alive, "seed {seed}: kept {kept}, single {single}, alive {alive}");
     }
     assert!(restarted > 150);
+}
+
+/// S5: nodes 0 and 1 are restored from old copies of their volumes, and nodes 4 and 5 have the indices of the lost keys.
+#[test]
+fn no_vote_from_before_a_restart_stops_a_restored_node_or_a_new_key() {
+    let volumes = [0, 1, 2, 3].map(|index| (index, Volume::new(index)));
+    let mut before = World::start(volumes.into(), &Restarts::default(), 1);
+    before.run(1_000, |_| false);
+    let copies = [0, 1].map(|index| (index, before.volume(index)));
+    before.run(3_000, |_| false);
+
+    let (block, certificate) = copies[0].1.best(true).unwrap();
+    let epoch = Epoch(RESTART_EPOCHS);
+    let domain = Digest([3; 32]);
+    let goal = block.height.0 as usize + 4;
+    let mut restarts = Restarts::default();
+    restarts.push(Restart { block, certificate, epoch, validators: members([0, 1, 4, 5]), domain });
+    let mut volumes: BTreeMap<u16, Volume> = copies.into();
+    volumes.extend([4, 5].map(|index| (index, Volume::new(index))));
+    for (index, volume) in &mut volumes {
+        volume.write(volume.record(*index).raise_floor((epoch, View(0))));
+    }
+    let mut after = World::start(volumes, &restarts, 2);
+    after.run(30_000, |world| [0, 1, 4, 5].into_iter().all(|index| world.chain(index).len() > goal));
+
+    let sign = |signer: u16, vote: Vote, domain: Digest| SignedVote {
+        vote,
+        signer: ValidatorIndex(signer),
+        signature: signature(key(signer), &vote.signed_bytes(domain)),
+    };
+    let future = Vote { epoch, view: View(10_000), kind: VoteKind::Nullify, digest: Digest::default() };
+    for (index, signer) in [(0, 0), (1, 1), (4, 2), (5, 3)] {
+        let record = before.volume(signer).record(signer);
+        let mut votes: Vec<SignedVote> = record.votes().map(|vote| sign(signer, *vote, GENESIS)).collect();
+        assert!(votes.len() > 10);
+        // The old chain ran on until it used the number of the restart's epoch.
+        votes.push(sign(signer, future, GENESIS));
+        if index != signer {
+            votes.push(sign(signer, future, domain));
+        }
+
+        let (driver, ..) = after.nodes.get_mut(&index).unwrap();
+        assert_eq!(driver.core().config().epoch, epoch);
+        let mut deliver = |message| driver.turn(Millis(after.now), WALL + after.now, [Input::Message(9, message)]);
+        for vote in votes {
+            deliver(PeerMessage::HighestVote(key(index), Some(vote))).unwrap();
+            deliver(PeerMessage::Consensus(Message::Vote(vote))).unwrap();
+        }
+
+        let proof = PeerMessage::HighestVote(key(index), Some(sign(index, future, domain)));
+        assert_eq!(deliver(proof).unwrap_err(), Halt::SignedElsewhere(epoch, future.view));
+    }
 }
 
 #[test]

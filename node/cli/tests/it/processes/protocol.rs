@@ -62,7 +62,7 @@ fn latest_set(devnet: &Devnet, node: usize) -> Option<(u64, u64)> {
 }
 
 /// P1 to P3, V7: three of four validators support the latest version and activate it. The fourth exits, is upgraded and
-/// resumes. It then equivocates, and the node that saw the votes reports them to the chain.
+/// resumes. It then equivocates. The node that saw the votes reports them to the chain, and the fourth stops (S5).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_protocol_upgrade_activates_without_the_last_node_and_equivocation_is_reported() {
     let mut devnet = Devnet::make(4, &["--accounts", "20", "--epoch-blocks", "32", "--protocol-version", "1"]);
@@ -132,6 +132,10 @@ async fn a_protocol_upgrade_activates_without_the_last_node_and_equivocation_is_
     devnet.run(0);
 
     let owner = genesis.genesis.validators[3].owner.clone().unwrap();
+    assert_eq!(wait("the exit of v3", || devnet.exit_code(3)), i32::from(ExitReason::SignedElsewhere.code()));
+    // A fenced node signs nothing, so it may follow the chain.
+    devnet.set_signing(3, "fenced");
+    devnet.run(3);
     for node in 0..4 {
         wait("the jailing", || {
             let validator = devnet.json(node, &format!("/v1/validators/{owner}"))?;

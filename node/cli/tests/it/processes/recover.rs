@@ -1,6 +1,8 @@
 //! Half of the validators are destroyed with their volumes, and the owners restart the chain. The test uses real
 //! processes and disks, and the commands in `docs/runbooks/mass-loss.md`.
 
+#[path = "recover_reverted.rs"]
+mod reverted;
 #[path = "recover_rotated.rs"]
 mod rotated;
 

@@ -1,0 +1,168 @@
+//! One driver whose inputs a test scripts: validator 0 of four, with trivial keys and a disk that keeps nothing.
+
+use std::collections::BTreeMap;
+
+use bizra_chain::{Batch, Member, PublicKey, Restarts};
+use bizra_driver::signing_record::{Binding, BlockWrite, SigningRecord};
+use bizra_driver::wire::PeerMessage;
+use bizra_driver::{
+    ALIGNED_FROM_BYTES, Change, Disk, DiskError, Driver, Fence, Halt, Input, Keys, NodeIndex, Recovered, Settings,
+    Verification, stamp,
+};
+use bizra_simplex::types::{Digest, Epoch, Height, Millis, Power, Signature, View};
+use bizra_simplex::{Anchor, Block, Certificate, Checkpoint, Protocol, Record, Reputation, Timing, Version};
+
+pub(crate) const GENESIS: Digest = Digest([9; 32]);
+
+pub(crate) fn key(index: u8) -> PublicKey {
+    PublicKey([index; 32])
+}
+
+/// A signature is valid if all its bytes are the signer's index.
+pub(crate) struct IndexKeys;
+
+impl Keys for IndexKeys {
+    fn public_key(&self) -> Option<PublicKey> {
+        Some(key(0))
+    }
+
+    fn sign(&self, _: &[u8]) -> Signature {
+        Signature([0; 64])
+    }
+
+    fn verify(&self, checks: &[(PublicKey, Vec<u8>, Signature)]) -> bool {
+        checks.iter().all(|(signer, _, signature)| signature.0 == [signer.0[0]; 64])
+    }
+}
+
+/// A disk that keeps only its initial state, counts syncs, and records the views of the highest votes.
+pub(crate) struct FixedDisk {
+    recovered: Recovered,
+    pub(crate) syncs: u64,
+    pub(crate) highest_votes: Vec<View>,
+}
+
+impl Disk for FixedDisk {
+    fn recover(&mut self) -> Result<Recovered, DiskError> {
+        Ok(self.recovered.clone())
+    }
+
+    fn commit(&mut self, changes: Vec<Change>, _: Vec<BlockWrite>, sync: bool) -> Result<(), DiskError> {
+        for change in changes {
+            if let Change::HighestVote(_, highest) = change {
+                self.highest_votes.push(highest.vote.view);
+            }
+        }
+        self.syncs += u64::from(sync);
+        Ok(())
+    }
+
+    fn finalized_block(&self, _: Height) -> Result<Option<Block>, DiskError> {
+        Ok(None)
+    }
+
+    fn height_of(&self, _: Digest) -> Result<Option<Height>, DiskError> {
+        Ok(None)
+    }
+
+    fn finalization(&self, _: Height) -> Result<Option<Certificate>, DiskError> {
+        Ok(None)
+    }
+
+    fn batch(&self, _: Digest) -> Result<Option<Batch>, DiskError> {
+        Ok(None)
+    }
+
+    fn is_ordered(&self, _: Digest) -> Result<bool, DiskError> {
+        Ok(false)
+    }
+
+    fn checkpoint(&self, _: Height) -> Result<Option<Checkpoint>, DiskError> {
+        Ok(None)
+    }
+
+    fn validators(&self, epoch: Epoch) -> Result<Option<Vec<Member>>, DiskError> {
+        let members =
+            (0..4).map(|index| Member { key: key(index), power: Power(1), reputation: Reputation::FULL }).collect();
+        Ok((epoch == Epoch(0)).then_some(members))
+    }
+
+    fn snapshot(&self, _: Epoch) -> Result<Option<Digest>, DiskError> {
+        Ok(None)
+    }
+
+    fn version(&self, _: Epoch) -> Result<Option<Version>, DiskError> {
+        Ok(Some(Protocol::V2.version()))
+    }
+
+    fn is_reported(&self, _: PublicKey, _: Epoch) -> Result<bool, DiskError> {
+        Ok(false)
+    }
+}
+
+pub(crate) fn validator(records: Vec<Record>) -> Driver<FixedDisk, IndexKeys> {
+    start(records, Protocol::LATEST, everybody(), Fence::Open).unwrap()
+}
+
+pub(crate) fn everybody() -> BTreeMap<PublicKey, NodeIndex> {
+    (0..4).map(|index| (key(index), u16::from(index))).collect()
+}
+
+pub(crate) fn start(
+    records: Vec<Record>,
+    supported: Protocol,
+    nodes: BTreeMap<PublicKey, NodeIndex>,
+    fence: Fence,
+) -> Result<Driver<FixedDisk, IndexKeys>, Halt> {
+    start_with(IndexKeys, records, supported, nodes, fence)
+}
+
+pub(crate) fn start_with<K: Keys>(
+    keys: K,
+    records: Vec<Record>,
+    supported: Protocol,
+    nodes: BTreeMap<PublicKey, NodeIndex>,
+    fence: Fence,
+) -> Result<Driver<FixedDisk, K>, Halt> {
+    start_on(keys, records, settings(supported, nodes, fence))
+}
+
+pub(crate) fn settings(supported: Protocol, nodes: BTreeMap<PublicKey, NodeIndex>, fence: Fence) -> Settings {
+    Settings {
+        genesis_hash: GENESIS,
+        timing: Timing::default(),
+        epoch_blocks: None,
+        versions: bizra_driver::Versions::up_to(supported),
+        nodes,
+        restarts: Restarts::default(),
+        fence,
+        verification: Verification::AsValidator,
+        aligned_from_bytes: ALIGNED_FROM_BYTES,
+    }
+}
+
+pub(crate) fn start_on<K: Keys>(
+    keys: K,
+    records: Vec<Record>,
+    settings: Settings,
+) -> Result<Driver<FixedDisk, K>, Halt> {
+    let binding = Binding { genesis_hash: GENESIS, volume: Digest([1; 32]), public_key: [2; 32] };
+    let file: Vec<_> = SigningRecord::create(&binding).into_iter().map(|(_, block)| block).collect();
+    let record = SigningRecord::open(&binding, &file).unwrap();
+    let recovered = Recovered {
+        anchor: Anchor::first(Block::genesis(GENESIS, 0)),
+        anchor_certificate: None,
+        records,
+        batches: Vec::new(),
+        executed: Height(0),
+        highest_votes: Vec::new(),
+        evidence: Vec::new(),
+    };
+    let disk = FixedDisk { recovered, syncs: 0, highest_votes: Vec::new() };
+    Driver::start(settings, disk, keys, Some(record), Millis(0), 0).map(|(driver, _)| driver)
+}
+
+pub(crate) fn answers() -> Vec<Input> {
+    let both = [stamp(0), key(0)].map(|key| PeerMessage::HighestVote(key, None));
+    (1..4).flat_map(|peer| both.clone().map(|answer| Input::Message(peer, answer))).collect()
+}
