@@ -71,7 +71,8 @@ shard_manual() { step site make docs; }
 shard_core() {
     rust_step unit-slow tests/with.sh s3 -- $cargo_test --exclude bizra-node --tests -- --ignored --skip "$open_ended"
     rust_step node-slow tests/with.sh s3 -- $cargo_test --package bizra-node --tests -- \
-        --test-threads 6 --ignored --skip mixed_releases:: --skip bandwidth::
+        --test-threads 6 --ignored --skip mixed_releases:: --skip bandwidth:: --skip outage::
+    step signature-backends tests/signature-backends.sh
     step sdk-typescript-installed tests/with.sh bizra-node browser nodejs postgres -- tests/npm.sh test:slow
     step sdk-python-slow tests/with.sh bizra-node browser postgres -- sdk/python/test.sh all -m slow
     step doc-tests cargo test --locked --workspace --doc
@@ -114,6 +115,7 @@ shard_disks() {
 shard_limits() {
     exclusive=machine step flood make flood
     exclusive=machine rust_step catch-up make --silent catch-up
+    BIZRA_IDLE_CORES=1 exclusive=machine rust_step outage $cargo_test --package bizra-node --tests -- --ignored --nocapture outage::
     exclusive=machine step e2e-repeat make e2e-repeat N=1
 }
 

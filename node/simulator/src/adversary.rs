@@ -11,6 +11,7 @@ use bizra_simplex::types::{Digest, Epoch, Height, Power, Signature, ValidatorInd
 use bizra_simplex::{Block, Certificate, Message, Proposal, SignedVote, ValidatorSet, Version, Vote, VoteKind};
 use bytes::Bytes;
 
+use crate::accusing::Accuser;
 use crate::falsify::{forged, lie};
 use crate::faults::{Fault, Faults};
 use crate::keys::KeyBook;
@@ -69,6 +70,8 @@ pub enum Behavior {
     Tease,
     /// Sends bursts of tiny valid batches, enough to fill many blocks, and orders nothing when it leads.
     Flood,
+    /// Sends validators their own old votes, and forgeries of them, as proof that their keys have signed elsewhere.
+    Accuse,
 }
 
 impl Behavior {
@@ -98,6 +101,7 @@ impl Behavior {
         Self::InventBranches,
         Self::Tease,
         Self::Flood,
+        Self::Accuse,
     ];
 }
 
@@ -149,6 +153,7 @@ pub(crate) struct Adversary {
     /// The vote for the latest block known to be final.
     pub(crate) finalized: Option<Vote>,
     archive: VecDeque<Bytes>,
+    accuser: Accuser,
     /// The view of the last proposal that it forwarded. Without this, two adversaries would forward to each other
     /// forever.
     sent_on: Option<(Epoch, View)>,
@@ -181,6 +186,7 @@ impl Adversary {
             withheld: VecDeque::new(),
             finalized: None,
             archive: VecDeque::new(),
+            accuser: Accuser::default(),
             sent_on: None,
             sequence: 1,
             floods: 0,
@@ -257,6 +263,9 @@ impl Adversary {
             PeerMessage::Consensus(Message::Certificate(certificate)) => {
                 self.remember_parent(certificate);
                 self.note_final(certificate);
+            }
+            PeerMessage::Consensus(Message::Vote(vote)) if self.does(random, Behavior::Accuse, 100) => {
+                self.accuser.keep(random, *vote);
             }
             // Three adversaries that forge each other's forgeries would multiply them without end.
             PeerMessage::Batch(batch) if self.does(random, Behavior::Forge, 500) && !is_from_accomplice => {
@@ -580,12 +589,10 @@ impl Adversary {
         self.does(random, Behavior::Amnesia, 20)
     }
 
-    /// Filters a message for its driver. An adversary that wipes its volume hides its earlier votes from the driver.
-    pub(crate) fn hears(&self, message: PeerMessage) -> PeerMessage {
+    /// Hides the peers' reports of its own votes from its driver, which would otherwise never be allowed to sign (S5).
+    pub(crate) fn hears(message: PeerMessage) -> PeerMessage {
         match message {
-            PeerMessage::HighestVote(key, Some(_)) if self.behaviors.contains(&Behavior::Amnesia) => {
-                PeerMessage::HighestVote(key, None)
-            }
+            PeerMessage::HighestVote(key, _) => PeerMessage::HighestVote(key, None),
             other => other,
         }
     }
@@ -624,6 +631,9 @@ impl Adversary {
                 let frame = self.archive[random.index(self.archive.len())].clone();
                 sends.extend(self.others().filter(|_| random.chance(500)).map(|node| (node, frame.clone())));
             }
+        }
+        if self.does(random, Behavior::Accuse, 600) {
+            sends.extend(self.accuser.accuse(random, faults, &self.schedule));
         }
         if self.does(random, Behavior::Spam, 100) {
             faults.count(Fault::Spam);

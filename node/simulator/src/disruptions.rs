@@ -212,7 +212,7 @@ impl World {
             // A hostile account's validator has no node.
             let Some(peer) = self.nodes.get(other) else { return false };
             let kept = peer.disk.with_durable(|store| store.highest_vote(key_of(node)));
-            other != node && peer.adversary.is_none() && kept > Some(copied)
+            other != node && peer.adversary.is_none() && kept.is_some_and(|vote| (vote.epoch, vote.view) > copied)
         };
         (copied.0.0..=self.oracle.epochs() + 1).map(Epoch).all(|epoch| {
             let members = self.scenario.schedule.of(epoch);

@@ -49,6 +49,10 @@ faults! {
     DatabaseLost = "database_lost",
     /// A node was started from an old copy of its whole volume.
     OldVolume = "old_volume",
+    /// Some nodes were reverted together to snapshots of their volumes, and the others were a quorum.
+    RevertedMinority = "reverted_minority",
+    /// The same, and the others were no quorum.
+    RevertedTogether = "reverted_together",
     /// A node was paused for a while.
     Pause = "pause",
     /// A node reached an epoch whose version it did not support, and stopped until it was upgraded.
@@ -113,6 +117,8 @@ faults! {
     LyingAnswer = "lying_answer",
     /// A Byzantine validator repeated an old message.
     Replay = "replay",
+    /// A Byzantine validator claimed that another validator's key has signed elsewhere.
+    FalseAccusation = "false_accusation",
     /// A Byzantine validator sent a burst of well-formed requests and votes.
     Spam = "spam",
     /// A Byzantine validator forwarded an honest leader's proposal with a different parent view.

@@ -54,17 +54,22 @@ pub(crate) struct NodeKeys {
     book: Arc<KeyBook>,
     me: usize,
     votes: bool,
+    /// A Byzantine validator signs votes that its record lacks, and must not stop when they come back (S5).
+    is_byzantine: bool,
     checked: Arc<AtomicU64>,
 }
 
 impl NodeKeys {
     /// Returns the keys of node `me`. `votes` is false for a node that is never a validator.
     pub(crate) fn new(book: Arc<KeyBook>, me: usize, votes: bool) -> Self {
-        Self { book, me, votes, checked: Arc::default() }
+        Self { book, me, votes, is_byzantine: false, checked: Arc::default() }
     }
-}
 
-impl NodeKeys {
+    /// Returns the same keys for a Byzantine validator.
+    pub(crate) fn byzantine(self) -> Self {
+        Self { is_byzantine: true, ..self }
+    }
+
     /// Signatures checked so far.
     pub(crate) fn checked(&self) -> u64 {
         self.checked.load(Ordering::Relaxed)
@@ -87,5 +92,9 @@ impl Keys for NodeKeys {
             *signer == key_of(usize::from(signer.0[0]))
                 && self.book.verify(usize::from(signer.0[0]), message, *signature)
         })
+    }
+
+    fn has_signed(&self, message: Vec<u8>, signature: Signature) -> bool {
+        !self.is_byzantine && self.verify(&[(key_of(self.me), message, signature)])
     }
 }

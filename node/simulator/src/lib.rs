@@ -24,6 +24,11 @@
 //!   with limited capacity or a stalled direction queues messages. [`catch_up`] bounds the recovery on such a link.
 //! * *Byzantine validators* use the strategies in [`Behavior`].
 //!
+//! # Reverted nodes
+//!
+//! Each run ends by reverting a random subset of the honest nodes to snapshots of their volumes. A node that then
+//! receives one of its own later votes must never sign again, and no other node may stop for that reason (S5).
+//!
 //! # Validator changes
 //!
 //! In half of the networks, epochs are short and owners continually request changes, which every node handles with the
@@ -38,7 +43,7 @@
 //! # Pace
 //!
 //! [`pace`] checks what a Byzantine validator can cost. The chain must keep a fifth of its normal block rate, and no
-//! honest node may have to send, verify or store much more.
+//! honest node may have to send, verify or store much more. [`outage`] bounds the latency while validators are down.
 //!
 //! # Run length
 //!
@@ -46,6 +51,7 @@
 
 pub mod absence;
 mod accounts;
+mod accusing;
 mod adversary;
 pub mod assets;
 mod audit;
@@ -67,6 +73,7 @@ pub mod model;
 mod network;
 mod node;
 pub mod oracle;
+pub mod outage;
 mod owners;
 pub mod pace;
 mod payloads;
@@ -74,6 +81,7 @@ mod progress;
 mod proposals;
 mod queue;
 mod random;
+mod reversion;
 mod rig;
 pub mod scale;
 mod scenario;

@@ -90,12 +90,13 @@ impl Node {
         let public_key = key_of(index).0;
         let ledger = Ledger::genesis(schedule, Arc::clone(&book), genesis_hash);
         let binding = Binding { genesis_hash, volume: Digest(public_key), public_key };
+        let keys = NodeKeys::new(book, index, votes);
         Self {
             disk: SimulatedDisk::new(genesis.clone(), ledger, schedule.blocks(), SigningRecord::create(&binding)),
             settings,
             binding,
             votes,
-            keys: NodeKeys::new(book, index, votes),
+            keys: if scenario.behaviors(index).is_some() { keys.byzantine() } else { keys },
             driver: None,
             incarnation: 0,
             adversary: None,
@@ -153,12 +154,17 @@ impl Node {
     /// Deletes the database but keeps the signing record. Call it while the node is down.
     pub(crate) fn lose_database(&mut self) {
         self.disk.lose_database();
-        let recorded = self.disk.with(|store| self.record_of(store).ok().map(|record| record.latest()));
+        let recorded = self.record().map(|record| record.latest());
         self.excused = self.excused.max(recorded.unwrap_or_default());
     }
 
     fn record_of(&self, store: &Store) -> Result<SigningRecord, RecordError> {
         SigningRecord::open(&self.binding, &store.signing_file())
+    }
+
+    /// Reads the signing record as it is now.
+    pub(crate) fn record(&self) -> Option<SigningRecord> {
+        self.disk.with(|store| self.record_of(store).ok())
     }
 
     /// Returns a recorded finalize vote whose notarization is missing from a database that was not lost.

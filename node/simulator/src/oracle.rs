@@ -120,6 +120,8 @@ pub struct Oracle {
     repeats: u64,
     /// The highest reading of any honest wall clock, if the run reports them.
     latest_clock: Option<u64>,
+    /// More than a third of the power may be faulty, so the invariants need not hold.
+    is_suspended: bool,
     violations: Vec<Violation>,
 }
 
@@ -163,6 +165,7 @@ impl Oracle {
             ended: 0,
             repeats: 0,
             latest_clock: None,
+            is_suspended: false,
             violations: Vec::new(),
         }
     }
@@ -194,7 +197,19 @@ impl Oracle {
 
     /// Records a violation.
     pub fn accuse(&mut self, time: u64, node: usize, what: impl Into<String>) {
-        self.violations.push(Violation { time, node, what: what.into() });
+        if !self.is_suspended {
+            self.violations.push(Violation { time, node, what: what.into() });
+        }
+    }
+
+    /// Ends the checks, because the run is about to exceed the faults that the protocol tolerates.
+    pub(crate) fn suspend(&mut self) {
+        self.is_suspended = true;
+    }
+
+    /// Returns true if the node's key made the vote's signature.
+    pub(crate) fn is_vote_of(&self, node: usize, signed: &SignedVote) -> bool {
+        self.keys.verify(node, &vote_bytes(self.genesis_hash, &signed.vote), signed.signature)
     }
 
     /// Checks the changes that a node committed in one turn.
@@ -663,9 +678,7 @@ impl Oracle {
                 let kind = VoteKind::Propose;
                 (Vote { epoch: proposal.block.epoch, view: proposal.view, kind, digest }, proposal.signature)
             }
-            PeerMessage::Consensus(Message::Vote(signed))
-                if self.keys.verify(node, &vote_bytes(self.genesis_hash, &signed.vote), signed.signature) =>
-            {
+            PeerMessage::Consensus(Message::Vote(signed)) if self.is_vote_of(node, signed) => {
                 return self.accuse(
                     time,
                     node,

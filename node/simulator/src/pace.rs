@@ -96,6 +96,7 @@ pub fn scenario(seed: u64, behaviors: &[Behavior]) -> Scenario {
         low_latency_node: Some(adversary),
         honest_from: None,
         liveness_bound: LIVENESS_BOUND,
+        ends_with_reversion: false,
         powers,
     }
 }

@@ -86,16 +86,26 @@ impl Rig {
         Oracle::new(self.schedule.clone(), honest, Arc::clone(&self.book), GENESIS_HASH, &self.genesis)
     }
 
-    /// Starts a validator at virtual time 0 on an empty disk; its wall clock is `skew` milliseconds ahead.
-    pub(crate) fn boot(&self, validator: usize, skew: u64) -> Result<(Participant, Output), Halt> {
-        self.boot_at(validator, Millis(0), skew)
+    /// Starts an honest validator on an empty disk.
+    pub(crate) fn boot(&self, validator: usize, now: Millis) -> Result<(Participant, Output), Halt> {
+        self.boot_with(validator, self.keys(validator), now, 0)
     }
 
-    /// Like [`Self::boot`], at a later time.
-    pub(crate) fn boot_at(&self, validator: usize, now: Millis, skew: u64) -> Result<(Participant, Output), Halt> {
+    /// Returns the keys of an honest validator.
+    pub(crate) fn keys(&self, validator: usize) -> NodeKeys {
+        NodeKeys::new(Arc::clone(&self.book), validator, true)
+    }
+
+    /// Like [`Self::boot`], with these keys and a wall clock that is `skew` milliseconds ahead.
+    pub(crate) fn boot_with(
+        &self,
+        validator: usize,
+        keys: NodeKeys,
+        now: Millis,
+        skew: u64,
+    ) -> Result<(Participant, Output), Halt> {
         let (written, record) = self.volumes[validator].clone();
         let disk = SimulatedDisk::new(self.genesis.clone(), self.ledger.clone(), self.schedule.blocks(), written);
-        let keys = NodeKeys::new(Arc::clone(&self.book), validator, true);
         let wall = WALL_START + skew;
         let (settings, wall_now) = (self.settings.clone(), wall + now.0);
         let (driver, output) = Driver::start(settings, disk.clone(), keys, Some(record), now, wall_now)?;

@@ -125,6 +125,8 @@ pub(crate) struct Testbed {
     /// Running validators, which clients send batches to in turn.
     clients_of: Vec<usize>,
     batches: u64,
+    /// The size of the clients' batches.
+    pub(crate) batch_bytes: usize,
     next_batch: u64,
     /// The creation time of each batch.
     pub(crate) births: BTreeMap<Digest, u64>,
@@ -165,13 +167,14 @@ impl Testbed {
             },
             clients_of: running,
             batches: 0,
+            batch_bytes: BATCH_BYTES,
             next_batch: BATCH_INTERVAL,
             births: BTreeMap::new(),
             finals: Vec::new(),
         };
         let mut outputs = Vec::new();
         for node in field.clients_of.clone() {
-            let (participant, output) = rig.boot(node, 0)?;
+            let (participant, output) = rig.boot(node, Millis(0))?;
             field.nodes[node] = Some(participant);
             outputs.push((node, output));
         }
@@ -183,10 +186,15 @@ impl Testbed {
 
     /// Starts another validator on an empty disk. Clients do not send to it.
     pub(crate) fn boot(&mut self, rig: &Rig, node: usize) -> Result<(), Halt> {
-        let (participant, output) = rig.boot_at(node, Millis(self.now), 0)?;
+        let (participant, output) = rig.boot(node, Millis(self.now))?;
         self.nodes[node] = Some(participant);
         self.after_turn(node, output);
         Ok(())
+    }
+
+    /// Stops a validator for good.
+    pub(crate) fn stop(&mut self, node: usize) {
+        self.nodes[node] = None;
     }
 
     /// Runs the next turn of any validator. Returns false if no events remain or the time limit is reached.
@@ -198,7 +206,7 @@ impl Testbed {
             let node = self.clients_of[self.batches as usize % self.clients_of.len()];
             self.batches += 1;
             self.next_batch = self.now + BATCH_INTERVAL;
-            let mut payload = vec![VALID_PAYLOAD; BATCH_BYTES];
+            let mut payload = vec![VALID_PAYLOAD; self.batch_bytes];
             payload[1..9].copy_from_slice(&self.batches.to_be_bytes());
             let at = self.now + 1;
             self.push(at, node, Scheduled::Client(payload.into()));

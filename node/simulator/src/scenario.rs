@@ -62,6 +62,9 @@ const DISRUPTIONS: [Disruption; 15] = [
     Disruption::Reconnect,
 ];
 
+/// The shortest fault phase of a long run, in virtual milliseconds.
+const LONG_RUN_MIN: u64 = 300_000;
+
 /// The parameters of one run.
 #[derive(Clone, Debug)]
 pub struct Scenario {
@@ -106,6 +109,8 @@ pub struct Scenario {
     pub honest_from: Option<u64>,
     /// The virtual milliseconds after the fault phase within which all pending work must be complete.
     pub liveness_bound: u64,
+    /// Whether some nodes are reverted to snapshots once that work is complete.
+    pub ends_with_reversion: bool,
 }
 
 impl Scenario {
@@ -125,42 +130,9 @@ impl Scenario {
         Self::draw(seed, 0)
     }
 
-    /// The first scenario from this seed on in which hostile accounts can join the validator set by stake.
-    pub fn with_dead_validators(seed: u64) -> Self {
-        let admits_them = |scenario: &Self| {
-            let Self { schedule, byzantine, adopts_approval, .. } = scenario;
-            schedule.blocks().is_some() && schedule.first() >= Protocol::V4 && byzantine.is_empty() && !adopts_approval
-        };
-        Self::first_from(seed, admits_them)
-    }
-
-    /// The first scenario from this seed on with faults, short views and no epochs, whose pauses only seals cause.
-    pub fn with_short_views(seed: u64) -> Self {
-        Self::first_from(seed, |Self { schedule, calm, byzantine, disruptions, .. }| {
-            schedule.blocks().is_none() && calm.delay_max <= 3 && byzantine.is_empty() && !disruptions.is_empty()
-        })
-    }
-
-    /// The first scenario from this seed on whose links are slower than the base timeout, with twice their delay.
-    pub fn with_slow_links(seed: u64) -> Self {
-        let scenario = Self::first_from(seed, |scenario| scenario.calm.delay_min > 1_000);
-        let Conditions { delay_min, delay_max, .. } = scenario.calm;
-        Self { calm: Conditions { delay_min: 2 * delay_min, delay_max: 2 * delay_max, ..scenario.calm }, ..scenario }
-    }
-
-    /// The first scenario from this seed on with a node that never votes.
-    pub fn with_permanent_full_node(seed: u64) -> Self {
-        Self::first_from(seed, |scenario| scenario.schedule.blocks().is_none() && scenario.full_nodes > 0)
-    }
-
-    /// Like [`Self::with_frequent_faults`], with only the faults that tear writes to the signing record.
-    pub fn with_torn_writes(seed: u64) -> Self {
-        let disruptions = vec![Disruption::CrashInCommit, Disruption::CrashOfAll];
-        Self { disruptions, disruption_interval: 300, ..Self::with_frequent_faults(seed) }
-    }
-
-    fn first_from(seed: u64, is_wanted: impl Fn(&Self) -> bool) -> Self {
-        (seed..u64::MAX).map(Self::new).find(is_wanted).unwrap_or_else(|| Self::new(seed))
+    /// Returns true for a long run with few faults.
+    pub fn is_long_running(&self) -> bool {
+        self.heal_at >= LONG_RUN_MIN
     }
 
     fn draw(seed: u64, steady_per_thousand: u64) -> Self {
@@ -182,7 +154,7 @@ impl Scenario {
             Some(blocks) => Schedule::repeated(blocks, &powers),
             None => Schedule::fixed(&powers),
         };
-        let heal_at = if steady { random.between(300_000, 1_200_000) } else { random.between(20_000, 60_000) };
+        let heal_at = if steady { random.between(LONG_RUN_MIN, 1_200_000) } else { random.between(20_000, 60_000) };
         // Half of the networks with epochs start with an old version and are upgraded one node at a time. The last node
         // may be late.
         let old = schedule.blocks().is_some() && random.chance(500);
@@ -266,11 +238,31 @@ impl Scenario {
             low_latency_node: None,
             honest_from: None,
             liveness_bound: if remote { 10 * LIVENESS_BOUND } else { LIVENESS_BOUND },
+            ends_with_reversion: true,
         };
+
+        // Use a separate generator, so that the other parameters of a seed do not depend on the variant.
+        let variant = &mut Random::new(seed ^ 0x7a21_a275);
         if steady {
             scenario.make_long_running(random);
+        } else if remote && variant.chance(500) {
+            scenario.double_calm_delays();
+        } else if !remote && variant.chance(150) {
+            scenario.tear_writes();
         }
         scenario
+    }
+
+    /// Makes the links so slow after the fault phase that nothing is finalized unless the timeout doubles repeatedly.
+    fn double_calm_delays(&mut self) {
+        self.calm.delay_min *= 2;
+        self.calm.delay_max *= 2;
+    }
+
+    /// Replaces the disruptions with frequent power failures, which tear writes to the signing record.
+    fn tear_writes(&mut self) {
+        self.disruptions = vec![Disruption::CrashInCommit, Disruption::CrashOfAll];
+        self.disruption_interval = 300;
     }
 
     /// Converts the scenario to a long run with few faults.
@@ -306,6 +298,7 @@ fn byzantine(random: &mut Random, seed: u64, powers: &[u64], steady: bool) -> Ve
     let later = &mut Random::new(seed ^ 0x57a2_7e00);
     let latest = &mut Random::new(seed ^ 0x1a7e_5700);
     let floods = &mut Random::new(seed ^ 0x0f10_0d00);
+    let accusations = &mut Random::new(seed ^ 0x0acc_05e0);
     let mut power = 0;
     let first = random.index(powers.len());
     for step in 0..powers.len() {
@@ -323,6 +316,7 @@ fn byzantine(random: &mut Random, seed: u64, powers: &[u64], steady: bool) -> Ve
                     !steady && latest.chance(100)
                 }
                 Behavior::Flood => !steady && floods.chance(100),
+                Behavior::Accuse => accusations.chance(450),
                 _ => random.chance(450),
             };
             chosen.push((node, Behavior::ALL.iter().copied().filter(|behavior| has(behavior)).collect()));

@@ -281,8 +281,8 @@ impl Store {
     }
 
     /// Returns the epoch and view of the highest stored vote of a key.
-    pub(crate) fn highest_vote(&self, key: PublicKey) -> Option<Moment> {
-        self.highest_votes.get(&key).map(|signed| (signed.vote.epoch, signed.vote.view))
+    pub(crate) fn highest_vote(&self, key: PublicKey) -> Option<Vote> {
+        self.highest_votes.get(&key).map(|signed| signed.vote)
     }
 
     /// Last finalized block: its height, its digest as stored, and the height executed.

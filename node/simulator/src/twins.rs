@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use bizra_driver::wire::PeerMessage;
 use bizra_driver::{Destination, Halt, Input, Output};
+use bizra_simplex::types::Millis;
 use bizra_simplex::{Message, Timing};
 
 use crate::oracle::Oracle;
@@ -284,8 +285,10 @@ fn play(rig: &Rig, plan: &Plan) -> Result<Outcome, Halt> {
     };
     let mut outputs = Vec::new();
     for process in 0..plan.processes() {
+        let validator = plan.validator(process);
+        let keys = if plan.is_honest(process) { rig.keys(validator) } else { rig.keys(validator).byzantine() };
         // Each process has a different clock, so that twins propose different blocks.
-        let (participant, output) = rig.boot(plan.validator(process), process as u64)?;
+        let (participant, output) = rig.boot_with(validator, keys, Millis(0), process as u64)?;
         run.processes.push(participant);
         outputs.push(output);
     }

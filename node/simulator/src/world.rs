@@ -24,6 +24,7 @@ use crate::owners::Owners;
 use crate::payloads::accepts;
 use crate::queue::{Queue, Scheduled};
 use crate::random::{Random, fold, fold_bytes};
+use crate::reversion::Reversion;
 use crate::scenario::Scenario;
 use crate::store::Store;
 
@@ -137,6 +138,8 @@ pub struct World {
     pub(crate) copied: Option<usize>,
     /// The owners, which request validator changes.
     pub(crate) owners: Owners,
+    /// The last phase of the run, once it has begun.
+    pub(crate) reversion: Option<Reversion>,
 }
 
 impl World {
@@ -196,6 +199,7 @@ impl World {
             deafens: None,
             copied: None,
             owners: Owners::default(),
+            reversion: None,
         }
     }
 
@@ -239,6 +243,16 @@ impl World {
                 self.oracle.accuse(self.now, 0, format!("liveness: {owed} payloads were never executed"));
             }
         }
+
+        let report = self.report(healed_at);
+        if !self.scenario.ends_with_reversion || !report.violations.is_empty() {
+            return report;
+        }
+        let violations = self.revert_nodes();
+        Report { violations, hash: fold(report.hash, self.hash), faults: self.faults, ..report }
+    }
+
+    fn report(&self, healed_at: u64) -> Report {
         let honest = || self.nodes.iter().filter(|node| node.adversary.is_none());
         let kept = honest().filter_map(|node| Some(node.driver.as_ref()?.core().best_tip().2 as u64));
         Report {
@@ -266,7 +280,7 @@ impl World {
             activations: u64::from(self.oracle.last_version() - self.scenario.schedule.first().version().0),
             virtual_milliseconds: self.now,
             recovery_milliseconds: self.now - healed_at,
-            faults: self.faults,
+            faults: self.faults.clone(),
         }
     }
 
@@ -408,7 +422,7 @@ impl World {
         let is_from_accomplice = self.nodes[from].adversary.is_some();
         if let Some(adversary) = &mut self.nodes[to].adversary {
             let sends = adversary.hear(&mut self.random, &mut self.faults, frame, &message, is_from_accomplice);
-            message = adversary.hears(message);
+            message = Adversary::hears(message);
             self.transmit(to, sends);
         }
         // Messages that arrive together are handled in one turn, as in the production runtime.
@@ -428,6 +442,7 @@ impl World {
         if self.nodes[node].busy.is_some() || self.nodes[node].inbox.is_empty() {
             return;
         }
+        self.note_lost_votes(node);
         if let Some(result) = self.nodes[node].turn(self.now) {
             self.steps += 1;
             if self.steps == STEPS_MAX {
@@ -491,6 +506,7 @@ impl World {
         if honest {
             self.check_bounds(node);
         }
+        self.check_reversion(node, &result);
         match result {
             Ok(output) => {
                 if honest {
@@ -519,6 +535,7 @@ impl World {
                 });
                 self.lose_power(node);
             }
+            Err(Halt::SignedElsewhere(..)) if self.reversion.is_some() => self.nodes[node].stop(),
             Err(Halt::SignedElsewhere(..)) if self.nodes[node].disk.put_back() => {
                 // S5 detected the old copy, because peers have seen a vote that it lacks. The real volume is restored.
                 self.nodes[node].stop();

@@ -20,15 +20,6 @@ Examples:
   bizra-planted --seeds 400         Try up to 400 seeds for each bug
   bizra-planted --bug wrong_quorum  Search for one bug";
 
-/// The bugs that only the client model can find.
-const RETRY_BUGS: [Bug; 5] = [
-    Bug::ExpiryBeforeReceipt,
-    Bug::HistoryAssumed,
-    Bug::OneNodeBelieved,
-    Bug::PendingRivalWins,
-    Bug::EarlierVersionIgnored,
-];
-
 /// Inject known bugs one at a time, and fail unless the simulator finds every one.
 #[derive(Debug, Parser)]
 #[command(name = "bizra-planted", version, after_help = EXAMPLES)]
@@ -109,32 +100,33 @@ impl Found {
     }
 }
 
-/// Returns the first violation of a seed. The seeds mix scenario types, because some bugs need many views and others
-/// only cause excess work.
+/// Returns the first violation of a seed, in the suite that tests the rule that the bug breaks. Every case is one that
+/// the suite also runs without a bug.
 fn violation_of(bug: Bug, seed: u64) -> Option<String> {
-    if RETRY_BUGS.contains(&bug) {
-        return clients::run(seed..seed + 1).violations.pop().map(|(_, violation)| violation);
+    match bug {
+        Bug::ExpiryBeforeReceipt
+        | Bug::HistoryAssumed
+        | Bug::OneNodeBelieved
+        | Bug::PendingRivalWins
+        | Bug::EarlierVersionIgnored => clients::run(seed..seed + 1).violations.pop().map(|(_, violation)| violation),
+        Bug::RequestsRepeated => catch_up::Case::new(seed).run().violations.into_iter().next(),
+        _ => campaign_violation(seed),
     }
-    if bug == Bug::RequestsRepeated {
-        return catch_up::Case::new(seed).run().violations.into_iter().next();
+}
+
+/// Returns the first violation of a seed of the main campaign. Some bugs only cause excess work, so one seed in sixteen
+/// measures an attack strategy instead.
+fn campaign_violation(seed: u64) -> Option<String> {
+    if seed % 16 == 8 {
+        return pace::compare(seed / 16).violations().into_iter().next();
     }
-    let violations = match seed % 16 {
-        // Few scenarios let dead validators join.
-        _ if matches!(bug, Bug::ProbationUncapped | Bug::ProbationEndless) => {
-            run_scenario(Scenario::with_dead_validators(seed * 100), Trace::Off).violations
-        }
-        _ if bug == Bug::LagNotPaused => run_scenario(Scenario::with_short_views(seed * 100), Trace::Off).violations,
-        _ if bug == Bug::TimerNoBackOff => run_scenario(Scenario::with_slow_links(seed * 100), Trace::Off).violations,
-        _ if bug == Bug::ChecksumIgnored => run_scenario(Scenario::with_torn_writes(seed), Trace::Off).violations,
-        _ if bug == Bug::UnsealedCompared => {
-            run_scenario(Scenario::with_permanent_full_node(seed * 100), Trace::Off).violations
-        }
-        0 => run_scenario(Scenario::new(seed), Trace::Off).violations,
-        // Cycle through the attack strategies.
-        8 => return pace::compare(seed / 16).violations().into_iter().next(),
-        _ => run_scenario(Scenario::with_frequent_faults(seed), Trace::Off).violations,
-    };
-    violations.into_iter().next().map(|found| found.what)
+
+    // Long runs take most of the time, and few bugs need them.
+    let scenario = Scenario::new(seed);
+    if scenario.is_long_running() && !seed.is_multiple_of(16) {
+        return None;
+    }
+    run_scenario(scenario, Trace::Off).violations.into_iter().next().map(|found| found.what)
 }
 
 /// Runs seeds on `jobs` threads until one exposes the bug. The result does not depend on the number of threads, because

@@ -8,6 +8,7 @@ mod clients;
 mod clocks;
 mod model;
 mod oracle;
+mod outage;
 mod pace;
 mod scale;
 mod twins;

@@ -21,6 +21,7 @@ mod late_member;
 mod light;
 mod mixed_releases;
 mod operator;
+mod outage;
 mod overload;
 mod pace;
 mod paths;
