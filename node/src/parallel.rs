@@ -1,4 +1,4 @@
-//! Divides CPU-bound work among the idle cores, with one pool of threads for the whole process (ADR 0084).
+//! Divides CPU-bound work among the idle cores, with one pool of threads for the whole process (ADR 0068).
 
 use std::num::NonZeroUsize;
 use std::sync::LazyLock;

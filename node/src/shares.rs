@@ -1,4 +1,4 @@
-//! Divides a bounded resource among clients, so that no client can take the capacity of the others (ADR 0054).
+//! Divides a bounded resource among clients, so that no client can take the capacity of the others (ADR 0036).
 //!
 //! - One fifth of a resource is reserved for addresses that hold none of it.
 //! - An address may hold as much as it leaves free of the rest. Alone, it gets two fifths of the resource.

@@ -1,4 +1,4 @@
-//! Decides when to request bodies, ranges and snapshot chunks, and from which peer (ADR 0079).
+//! Decides when to request bodies, ranges and snapshot chunks, and from which peer (ADR 0008).
 //!
 //! The caller lists the items that it lacks, most urgent first, and reports the responses. Only the start of the list,
 //! one *window* of bytes, is in flight. The window grows while responses arrive promptly and shrinks when they queue,

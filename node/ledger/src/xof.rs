@@ -1,4 +1,4 @@
-//! BLAKE3's extendable output for exactly one input block, computed eight output blocks at a time (ADR 0049).
+//! BLAKE3's extendable output for exactly one input block, computed eight output blocks at a time (ADR 0009).
 //!
 //! The `blake3` crate computes output blocks one at a time unless the CPU has AVX-512. The blocks differ only in their
 //! counter, so each can use one SIMD lane. Names and constants follow the BLAKE3 specification, sections 2.2 and 2.6.

@@ -1,4 +1,4 @@
-//! Gives an archive that writes a backup its history from that backup, while the node runs (ADR 0078).
+//! Gives an archive that writes a backup its history from that backup, while the node runs (ADR 0065).
 //!
 //! A thread builds a second database, and then asks the node to restart, which installs it. No error in
 //! this work stops the node.

@@ -1,4 +1,4 @@
-//! Continuous backup of a chain to an object store, and its restoration (ADRs 0065 and 0078).
+//! Continuous backup of a chain to an object store, and its restoration (ADR 0065).
 //!
 //! A full node uploads finalized blocks, epoch links and proven snapshots from its own database. Objects are written
 //! once and never deleted, so writers need no coordination. The bucket is not trusted: a reader verifies everything

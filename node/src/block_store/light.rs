@@ -51,7 +51,7 @@ impl BlockStore {
         entries.take(limit).map(|entry| Ok(entry?.1.into())).collect()
     }
 
-    /// The epochs whose links may be missing, because a join or a restore has skipped them (ADR 0083).
+    /// The epochs whose links may be missing, because a join or a restore has skipped them (ADR 0012).
     pub fn link_gap(&self) -> Result<Option<Range<Epoch>>, StorageError> {
         let decode = |value: Vec<u8>| match value.as_chunks() {
             ([start, end], []) => Ok(Epoch(u64::from_be_bytes(*start))..Epoch(u64::from_be_bytes(*end))),

@@ -1,5 +1,5 @@
 //! The executor thread applies finalized blocks to the ledger and publishes their receipts, so that votes do not wait
-//! for it (ADR 0084). It passes each block's changes to the sealer thread.
+//! for it (ADR 0068). It passes each block's changes to the sealer thread.
 //!
 //! A few blocks are sealed on this thread instead, because their effects must not be readable before they are written:
 //! a cut-off, and the last block of an epoch.

@@ -1,4 +1,4 @@
-//! Relays requests for ranges and bodies that this node does not keep, and their responses (ADR 0081).
+//! Relays requests for ranges and bodies that this node does not keep, and their responses (ADR 0067).
 //!
 //! ```text
 //! late archive ── its validator ══ another member's validator ── that member's archive

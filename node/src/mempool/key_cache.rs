@@ -1,4 +1,4 @@
-//! The decompressed keys of senders, shared by all threads that verify signatures (ADR 0084). Decompressing a key is a
+//! The decompressed keys of senders, shared by all threads that verify signatures (ADR 0068). Decompressing a key is a
 //! fifth of the cost of a signature.
 //!
 //! A key enters only after a valid signature, and only if it has an account. Other keys cannot evict those.

@@ -1,4 +1,4 @@
-//! Decides whether the node's state is current (ADR 0080). Performs no I/O and reads no clock.
+//! Decides whether the node's state is current (ADR 0067). Performs no I/O and reads no clock.
 //!
 //! Every quorum includes one of any validators with more than a third of the power. Such validators therefore prove that
 //! the node is behind if they report a greater height, and confirm that it is current if they do not. A full node that

@@ -1,4 +1,4 @@
-//! Fetches the epoch links that a join or a restore has skipped, oldest first, while the node runs (ADR 0083). Clients
+//! Fetches the epoch links that a join or a restore has skipped, oldest first, while the node runs (ADR 0012). Clients
 //! and earlier releases need them to follow the chain from the genesis.
 
 use bizra_chain::light::Link;

@@ -2,7 +2,7 @@
 //! the links prove (E1, E5, E6). Performs no I/O.
 //!
 //! A walk may skip old epochs, so that its cost depends on the number of validator changes and not on the chain's age
-//! (ADR 0083). It asks for a link that is a stride ahead. The stride doubles if the known validators have signed that
+//! (ADR 0012). It asks for a link that is a stride ahead. The stride doubles if the known validators have signed that
 //! link, and halves otherwise.
 
 use std::collections::VecDeque;

@@ -1,4 +1,4 @@
-//! Keeps the lattice hash over all entries up to date between two checkpoints (ADR 0068).
+//! Keeps the lattice hash over all entries up to date between two checkpoints (ADR 0009).
 //!
 //! Each block does as much of the hashing as it can without waste, so that a checkpoint is sealed soon and takes the
 //! cores only briefly. The result does not depend on when a value is hashed.

@@ -1,4 +1,4 @@
-//! Effects of the blocks since the last checkpoint, in memory (ADR 0046).
+//! Effects of the blocks since the last checkpoint, in memory (ADR 0035).
 //!
 //! Blocks and bodies are durable before their effects are reported, and executing them again gives the same result.
 //! Effects can therefore stay in memory, where every read finds them, and be written to the database together. An

@@ -1,4 +1,4 @@
-//! Holds the history of recent checkpoints until it is merged into a table (ADR 0050).
+//! Holds the history of recent checkpoints until it is merged into a table (ADR 0035).
 //!
 //! A checkpoint has history for thousands of entries, whose keys interleave with those of earlier checkpoints. Votes
 //! would wait while RocksDB inserted each one. History therefore reaches its table in three steps:

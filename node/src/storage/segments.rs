@@ -1,5 +1,5 @@
 //! Stores batch bodies in segment files, so that they are written to disk once instead of also through RocksDB's
-//! write-ahead log (ADR 0048).
+//! write-ahead log (ADR 0035).
 //!
 //! A segment is a plain concatenation of bodies. Bodies are appended and synced first. One atomic write then stores a
 //! pointer to each in [`Family::Batches`], and maps its location to its key in the family [`SEGMENTS`]. Everything that

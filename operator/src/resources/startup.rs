@@ -1,4 +1,4 @@
-//! Pods without the `genesis` init container, whose node container waits for the certificate (ADR 0045).
+//! Pods without the `genesis` init container, whose node container waits for the certificate (ADR 0020).
 
 use k8s_openapi::api::core::v1::Pod;
 

@@ -175,7 +175,7 @@ impl RawDatabase {
     }
 }
 
-/// The executor publishes receipts up to two checkpoints beyond the last one that is written (ADR 0084).
+/// The executor publishes receipts up to two checkpoints beyond the last one that is written (ADR 0068).
 fn may_be_unsealed(written: u64, height: u64) -> bool {
     written < height && height <= (written / CHECKPOINT_BLOCKS + 2) * CHECKPOINT_BLOCKS
 }

@@ -1,4 +1,4 @@
-//! Compares effects deferred to their checkpoint (ADR 0046) with a ledger that writes them with every block.
+//! Compares effects deferred to their checkpoint (ADR 0035) with a ledger that writes them with every block.
 
 use std::sync::Arc;
 

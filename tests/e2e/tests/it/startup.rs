@@ -1,4 +1,4 @@
-//! A full node waits for its certificate in its own container (ADR 0045).
+//! A full node waits for its certificate in its own container (ADR 0020).
 
 use bizra_e2e::scenario::{Scenario, ScenarioError, small_network};
 use bizra_operator::{api::condition, resources::pod};

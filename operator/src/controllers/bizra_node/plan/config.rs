@@ -128,7 +128,7 @@ impl Planner<'_> {
         let Some(documents) = self.documents().filter(|documents| previous != Some(documents)) else { return };
         let mut patch = json!({"metadata": {"annotations": {labels::DOCUMENTS: documents}}});
         if previous.is_none() && self.component() == Component::FullNode {
-            // One empty entry stops the tracking of field managers, which makes each write to the pod cheaper (ADR 0045).
+            // One empty entry stops the tracking of field managers, which makes each write to the pod cheaper (ADR 0020).
             patch["metadata"]["managedFields"] = json!([{}]);
         }
         self.step(Write::merge_pod(existing, patch), None);
