@@ -195,8 +195,8 @@ impl Node {
         let folders = DatabaseFolders::new(&data_dir);
         let result = Self::run_with_restarts(configuration, configuration_file, options, stop).await;
         let result = result.map_err(|termination| detect_full_volume(termination, &data_dir));
-        if result.as_ref().is_err_and(|termination| termination.reason == ExitReason::DatabaseCorrupt)
-            && let Err(error) = folders.mark_corrupt()
+        if let Err(Termination { reason: ExitReason::DatabaseCorrupt, message }) = &result
+            && let Err(error) = folders.mark_corrupt(message)
         {
             tracing::warn!(%error, "cannot mark the database as corrupt; reset it without `--if-corrupt`");
         }

@@ -18,7 +18,7 @@ use crate::p2p::NetworkHandle;
 use crate::retention::{Pruner, Retention};
 use crate::snapshot::{DatabaseFolders, SnapshotStore};
 use crate::state::{LedgerMetrics, LedgerReader};
-use crate::storage::{Database, Space, StorageError, check_no_damage_recorded};
+use crate::storage::{Database, Space, StorageError};
 use crate::supervision::Supervisor;
 use crate::volume::{VolumeMonitor, require_working_space};
 
@@ -55,7 +55,7 @@ impl Storage {
         let has_unfinished_download = folders.joining().exists();
         if configuration.is_archive() {
             // Validators delete the blocks that an archive reports. Other nodes may restart: the quorum can need them.
-            check_no_damage_recorded(&folders.database()).map_err(rebuild)?;
+            folders.require_unmarked().map_err(rebuild)?;
         }
         let database = Database::open(&folders.database()).map_err(rebuild)?;
         database.report_damage_to(supervisor);

@@ -232,10 +232,34 @@ impl DatabaseFolders {
         Self::remove(&self.replaced())
     }
 
-    /// Marks the database as corrupt. The node calls this when it stops because of corruption.
-    pub fn mark_corrupt(&self) -> Result<(), StorageError> {
+    /// Marks the database as corrupt. The node calls this when it stops because of corruption. An existing marker keeps
+    /// its message, which names the damaged file.
+    pub fn mark_corrupt(&self, message: &str) -> Result<(), StorageError> {
+        if self.is_marked_corrupt() {
+            return Ok(());
+        }
+
         let path = self.database().join(CORRUPT_MARKER);
-        File::create(&path).and_then(|mark| mark.sync_all()).map_err(cannot("create", &path))
+        let write = || {
+            let mut file = File::create(&path)?;
+            file.write_all(message.as_bytes())?;
+            file.sync_all()?;
+            crate::folder::sync_parent(&path)
+        };
+        write().map_err(cannot("write", &path))
+    }
+
+    /// Fails if the database is marked as corrupt. Opening it reads too little to find the damage again.
+    pub fn require_unmarked(&self) -> Result<(), StorageError> {
+        if !self.is_marked_corrupt() {
+            return Ok(());
+        }
+
+        let path = self.database().join(CORRUPT_MARKER);
+        Err(StorageError::Corrupt(format!(
+            "an earlier run found the damage that {} describes; delete that file once `bizra-node verify` passes",
+            path.display()
+        )))
     }
 
     /// Removes the marker after the database was opened successfully.
@@ -354,7 +378,7 @@ mod tests {
             folders.reset_once("pod-1", ResetWhen::FoundCorrupt, UntilNextReset).unwrap(),
             ResetOutcome::NotNeeded
         );
-        folders.mark_corrupt().unwrap();
+        folders.mark_corrupt("damaged").unwrap();
         assert_eq!(folders.reset_once("pod-1", ResetWhen::FoundCorrupt, UntilNextReset).unwrap(), ResetOutcome::Before);
         assert_eq!(folders.reset_once("pod-2", ResetWhen::FoundCorrupt, UntilNextReset).unwrap(), ResetOutcome::Now);
         make(&folders, "new");
@@ -362,7 +386,7 @@ mod tests {
             folders.reset_once("pod-3", ResetWhen::FoundCorrupt, UntilNextReset).unwrap(),
             ResetOutcome::NotNeeded
         );
-        folders.mark_corrupt().unwrap();
+        folders.mark_corrupt("damaged").unwrap();
         folders.unmark_corrupt().unwrap();
         folders.unmark_corrupt().unwrap();
         assert_eq!(

@@ -1,6 +1,8 @@
 #![allow(clippy::unwrap_used)]
 
+use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 
 use super::super::runs::RUNS;
 use super::super::{Database, Family, family_named, history_key};
@@ -40,12 +42,11 @@ fn assert_stops_the_node(prepare: impl Fn(&Database), read: Reader, case: &str) 
     let supervisor = Supervisor::default();
     database.report_damage_to(&supervisor);
     prepare(&database);
-    check_no_damage_recorded(folder.path()).unwrap();
+    assert_eq!(supervisor.failure(), None);
 
     let error = read(&database).expect_err(case).to_string();
     assert!(error.contains("checksum"), "{case}: {error}");
     assert!(matches!(supervisor.failure(), Some(TaskError::Damaged(what)) if error.contains(&what)), "{case}");
-    assert!(check_no_damage_recorded(folder.path()).unwrap_err().to_string().contains("checksum"), "{case}");
 }
 
 fn compact_and_write(database: &Database) -> Result<(), StorageError> {
@@ -107,5 +108,4 @@ async fn damage_in_a_second_database_does_not_stop_the_node() {
     });
     assert!(matches!(read.await, Err(StorageError::Corrupt(_))));
     assert_eq!(supervisor.failure(), None);
-    check_no_damage_recorded(folder.path()).unwrap();
 }

@@ -42,7 +42,6 @@ pub use bizra_ledger::StorageError;
 pub use deferred::Slice;
 use deferred::{Deferred, Found};
 use engine::Engine;
-pub(crate) use engine::check_no_damage_recorded;
 pub use families::Family;
 use families::{COMPRESSION, PRUNED_PERCENT_MAX};
 pub use files::{FilesReport, check_files};
@@ -207,7 +206,7 @@ impl Database {
         }
     }
 
-    /// Makes this the node's own database: damage that any handle finds from now on is recorded, and stops the node.
+    /// Makes this the node's own database: damage that any handle finds from now on stops the node.
     pub(crate) fn report_damage_to(&self, supervisor: &Supervisor) {
         self.db.set_supervisor(supervisor);
     }

@@ -77,7 +77,7 @@ fn damage_stops_an_archive_for_every_reader_and_it_restarts_only_as_another_kind
     type Reader = fn(&mut Devnet, u64);
     let (mut devnet, height) = damaged_devnet();
     let bodies = fs::read(devnet.path(SEGMENT)).unwrap();
-    let record = devnet.path("f0/database/FOUND-DAMAGE");
+    let record = devnet.path("f0/database/FOUND-CORRUPT");
 
     let readers: [(&str, Reader); 4] = [
         ("a REST subscription", read_rest_events),
