@@ -12,8 +12,7 @@ use bizra_driver::{
 };
 use bizra_simplex::types::{Digest, Epoch, Height, Millis, Signature, ValidatorIndex, View};
 use bizra_simplex::{
-    Block, Certificate, Checkpoint, ConflictingVotes, Message, Proposal, Protocol, Record, SignedVote, Timing, Version,
-    Vote, VoteKind,
+    Block, Certificate, ConflictingVotes, Message, Proposal, Protocol, Record, SignedVote, Vote, VoteKind,
 };
 use bytes::Bytes;
 
@@ -311,7 +310,9 @@ fn the_next_leader_gets_a_certificate_at_once_and_the_block_unless_it_signed() {
         let block = first_block(&driver, 1, &[]);
         assert_eq!(driver.core().config().validators.leader(View(2)), ValidatorIndex(2));
         let notarization = certificate_of(&block, VoteKind::Notarize, signers);
-        let output = driver.turn(Millis(1), 0, [proposal(&block), Input::Message(1, notarization.clone())]).unwrap();
+        // The node casts the vote that the first certificate contains.
+        driver.turn(Millis(1), 0, answers().into_iter().chain([proposal(&block)])).unwrap();
+        let output = driver.turn(Millis(1), 0, [Input::Message(1, notarization.clone())]).unwrap();
         let sent: Vec<_> =
             output.sends.into_iter().filter(|(to, _)| *to == Destination::One(2)).map(|sent| sent.1).collect();
         let expected = [notarization, PeerMessage::Block(block)];

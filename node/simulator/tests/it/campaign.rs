@@ -80,10 +80,14 @@ fn the_same_seeds_give_the_same_hash_on_any_number_of_threads() {
 /// compares each node's version with its own count of the signals. Every node must have caught up by the end.
 #[test]
 fn networks_upgraded_while_they_run_activate_the_new_version_and_laggards_follow() {
-    let upgraded = |seed: &u64| Scenario::new(*seed).upgrades.iter().any(Option::is_some);
+    let upgraded_from = |first: Protocol| {
+        let scenarios = (20_000..).map(Scenario::new);
+        let is_upgraded = |scenario: &Scenario| scenario.upgrades.iter().any(Option::is_some);
+        scenarios.filter(is_upgraded).filter(move |scenario| scenario.schedule.first() == first)
+    };
     let (mut activated, mut followed) = (0, 0);
     let (mut early, mut traded_after) = (0, BTreeSet::new());
-    for seed in (20_000..).filter(upgraded).take(24) {
+    for Scenario { seed, .. } in upgraded_from(Protocol::V1).take(16).chain(upgraded_from(Protocol::V4).take(8)) {
         let report = campaign::run_seed(seed, Trace::Off);
         assert!(report.violations.is_empty(), "seed {seed}: {:#?}", report.violations);
         activated += report.activations;
