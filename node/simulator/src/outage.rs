@@ -14,9 +14,12 @@ const DELAY: u64 = 20;
 /// comes two delays later, and is final after three more.
 const HEALTHY_LATENCY: u64 = 6 * DELAY;
 
-/// What the turn of a silent leader may add: a timeout of three views, which take two delays each, and the delay of the
-/// nullify votes.
-const SILENT_TURN: u64 = 3 * 2 * DELAY + DELAY;
+/// The longest view without failures. A follower's timer starts when it has a batch, which may need one delay to reach
+/// the leader. The proposal and the notarize votes take one delay each.
+const HEALTHY_VIEW: u64 = 3 * DELAY;
+
+/// What the turn of a silent leader may add: a timeout of three views, and the delay of the nullify votes.
+const SILENT_TURN: u64 = 3 * HEALTHY_VIEW + DELAY;
 
 /// The size of a batch. It does not affect the latency.
 const BATCH_BYTES: usize = 16;
