@@ -38,7 +38,7 @@ impl DatabaseArgs {
     pub(super) fn directory(&self) -> Result<PathBuf, CliError> {
         files::require_known_format(&self.data_dir)?;
         let directory = self.data_dir.join("database");
-        if directory.join("CURRENT").exists() {
+        if Database::exists(&directory) {
             return Ok(directory);
         }
         Err(CliError::failed(format!("{} contains no database", directory.display())))

@@ -291,7 +291,8 @@ fn rebuild_hint(termination: Termination, data_dir: &Path) -> Termination {
     let message = match reason {
         ExitReason::DatabaseCorrupt => format!(
             "{message}; `bizra-node reset-database --data-dir {}` moves the database aside, and the next start \
-             rebuilds it from peers; the keys and the signing record are kept",
+             rebuilds it from peers; the keys and the signing record are kept; if this node is an archive, first read \
+             docs/runbooks/database-corrupt.md",
             data_dir.display()
         ),
         _ => message,

@@ -82,7 +82,7 @@ impl Volume {
 
     /// The blocks of its database; `None` if it has none.
     pub(super) fn blocks(&self) -> Result<Option<(Database, BlockStore)>, RecoveryError> {
-        if !self.folders.database().join("CURRENT").exists() {
+        if !Database::exists(&self.folders.database()) {
             return Ok(None);
         }
         let database = Database::open_read_only(&self.folders.database())?;

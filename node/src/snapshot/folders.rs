@@ -24,7 +24,7 @@ use std::path::{Path, PathBuf};
 use bizra_simplex::Block;
 
 use super::carry_over;
-use crate::storage::{StorageError, cannot};
+use crate::storage::{Database, StorageError, cannot};
 
 /// Name of the file that marks a corrupt database.
 const CORRUPT_MARKER: &str = "FOUND-CORRUPT";
@@ -107,7 +107,7 @@ impl DatabaseFolders {
 
     /// True if a database exists or a joined one will be installed at the next start.
     pub fn is_started(&self) -> bool {
-        self.database().join("CURRENT").exists() || self.joined().exists()
+        Database::exists(&self.database()) || self.joined().exists()
     }
 
     fn rename(&self, from: &Path, to: &Path) -> Result<(), StorageError> {
@@ -219,7 +219,7 @@ impl DatabaseFolders {
         }
         if self.joined().exists() {
             self.remove_bootstrapping()?;
-            if self.database().join("CURRENT").exists() {
+            if Database::exists(&self.database()) {
                 carry_over::votes(&self.database(), &self.joined(), genesis);
             }
             if self.database().exists() {

@@ -25,6 +25,7 @@ pub struct FilesReport {
 /// Checks the logs of a closed database and reads every entry of every family, which verifies tables, blobs and
 /// segments. Detects any flipped byte that could change the result of a read.
 pub fn check_files(directory: &Path) -> Result<FilesReport, StorageError> {
+    super::logs::require_current(directory)?;
     let mut report = FilesReport::default();
     let current = directory.join("CURRENT");
     let manifest = std::fs::read(&current).map_err(cannot("read", &current))?;

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use rocksdb::{DBRecoveryMode, Options};
 
 use super::log_format::{BLOCK_BYTES, HEADER_BYTES, Header};
-use super::{RECOVERY, StorageError, cannot, failed, torn};
+use super::{Database, RECOVERY, StorageError, cannot, failed, torn};
 
 /// Types of records in recycled logs: full, first, middle, last, timestamp size, predecessor.
 const RECYCLED: [u8; 6] = [5, 6, 7, 8, 11, 131];
@@ -29,6 +29,7 @@ const RECYCLED: [u8; 6] = [5, 6, 7, 8, 11, 131];
 /// log records the number, size and last sequence number of its predecessor, and a difference is corruption. Earlier
 /// releases ignore that record. `track_and_verify_wals_in_manifest` would not help, because it covers only synced logs.
 pub(super) fn options(directory: &Path) -> Result<Options, StorageError> {
+    require_current(directory)?;
     let logs = check(directory)?;
     // That option rejects a database without a log, which is also the result of a crash during its creation.
     let is_unfinished = logs.is_empty() && directory.join("CURRENT").exists();
@@ -38,6 +39,15 @@ pub(super) fn options(directory: &Path) -> Result<Options, StorageError> {
     let is_torn = torn::is_end_torn(&logs).map_err(cannot("read", directory))?;
     options.set_wal_recovery_mode(if is_torn { DBRecoveryMode::PointInTime } else { RECOVERY });
     Ok(options)
+}
+
+/// Rejects a database that has lost the file `CURRENT`. RocksDB would create an empty one and delete the old files.
+pub(super) fn require_current(directory: &Path) -> Result<(), StorageError> {
+    let current = directory.join("CURRENT");
+    if Database::exists(directory) && !current.exists() {
+        return Err(StorageError::Corrupt(format!("{} is missing", current.display())));
+    }
+    Ok(())
 }
 
 /// Rejects a database that has a recycled record type or has lost its write-ahead log. Reads only record headers.
@@ -104,7 +114,7 @@ fn recycled_record(path: &Path) -> io::Result<Option<usize>> {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use super::super::{Database, Family};
+    use super::super::Family;
     use super::*;
 
     fn database() -> tempfile::TempDir {
@@ -153,6 +163,36 @@ mod tests {
         for result in [Database::open_read_only(folder.path()), Database::open(folder.path())] {
             let error = result.err().unwrap();
             assert!(matches!(&error, StorageError::Corrupt(what) if what.contains("write-ahead log")), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_database_that_lacks_any_one_file_is_refused_unchanged_or_opens_completely() {
+        let names = |folder: &Path| -> std::collections::BTreeSet<_> {
+            std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name()).collect()
+        };
+        // The second start moves the writes into a table.
+        let original = database();
+        drop(Database::open(original.path()).unwrap());
+
+        for lost in names(original.path()) {
+            let folder = tempfile::tempdir().unwrap();
+            let kept: Vec<_> = names(original.path()).into_iter().filter(|name| *name != lost).collect();
+            for name in &kept {
+                std::fs::copy(original.path().join(name), folder.path().join(name)).unwrap();
+            }
+
+            // A supervisor starts a failed node again.
+            for _ in 0..3 {
+                assert!(Database::exists(folder.path()));
+                match Database::open(folder.path()) {
+                    Ok(database) => assert_eq!(database.scan(Family::Blocks, &[]).unwrap().count(), 50, "{lost:?}"),
+                    Err(error) => {
+                        assert!(matches!(error, StorageError::Corrupt(_)), "{lost:?}: {error}");
+                        assert!(kept.iter().all(|name| folder.path().join(name).exists()), "{lost:?}");
+                    }
+                }
+            }
         }
     }
 

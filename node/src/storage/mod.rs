@@ -69,6 +69,9 @@ const CACHE_BYTES: usize = 64 << 20;
 /// Total size of all write buffers. Without a limit, the buffers of rarely written families fill over many minutes.
 const WRITE_BUFFERS_BYTES: usize = 128 << 20;
 
+/// The extensions of tables, blobs, write-ahead logs and segments. None exists before the file `CURRENT` does.
+const DATA_EXTENSIONS: [&str; 4] = ["sst", "blob", "log", segments::EXTENSION];
+
 /// Minimum keys that one core reads from RocksDB.
 const READS_PER_CORE_MIN: usize = 256;
 
@@ -125,6 +128,14 @@ fn tables_open_max() -> i32 {
 }
 
 impl Database {
+    /// True if `directory` holds a database, even one that has lost the file which names its manifest.
+    pub fn exists(directory: &Path) -> bool {
+        let is_data =
+            |path: &Path| path.extension().is_some_and(|found| DATA_EXTENSIONS.iter().any(|data| found == *data));
+        let mut entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+        directory.join("CURRENT").exists() || entries.any(|entry| is_data(&entry.path()))
+    }
+
     /// Opens or creates the database in `directory`.
     pub fn open(directory: &Path) -> Result<Self, StorageError> {
         format::check(directory)?;

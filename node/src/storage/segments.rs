@@ -21,7 +21,7 @@ use super::{Family, StorageError, cannot, family_named};
 pub(super) const SEGMENTS: &str = "segments";
 
 /// Extension of segment files, which are named by number.
-const EXTENSION: &str = "bodies";
+pub(super) const EXTENSION: &str = "bodies";
 
 /// First byte of a pointer. An inline body starts with its format version instead.
 const POINTER: u8 = 0xff;
