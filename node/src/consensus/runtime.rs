@@ -267,6 +267,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
     if let Some(restart) = settings.restarts.last().filter(|restart| record.floor().0 < restart.epoch) {
         return Err(ConsensusError::FloorNotRaised(restart.epoch, record.floor().0));
     }
+    let restart_height = settings.restarts.last().map(|restart| restart.block.height).unwrap_or_default();
     let keys = NodeKeys::new(key);
     let chain = ChainId::new(&genesis.genesis.chain_id).ok_or(ConsensusError::ChainId)?;
     let (answers, mut answered) = mpsc::unbounded_channel();
@@ -339,7 +340,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
             driver.set_upstreams(network.upstreams().iter().map(|peer| peer.0).collect());
             let ledger = executor.summary.lock().clone();
             driver.set_pace(ledger.pace);
-            let assessment = freshness.assess(observe(&driver, &status, progress), Instant::now());
+            let assessment = freshness.assess(observe(&driver, restart_height, &status, progress), Instant::now());
             if progressed.1.elapsed() < STAGE_SILENCE_MAX {
                 publish(
                     &driver,

@@ -3,6 +3,7 @@
 use bizra_driver::{Driver, Signing};
 use bizra_proto::v1::{PeerStatus, SigningState, SnapshotProgress};
 use bizra_simplex::Protocol;
+use bizra_simplex::types::Height;
 
 use super::disk::NodeDisk;
 use super::executor::LedgerSummary;
@@ -14,8 +15,11 @@ use crate::monitoring::freshness::{Assessment, Observation};
 use crate::p2p::NetworkHandle;
 use crate::snapshot::Progress;
 
+/// `restart_height` is that of the last pinned restart. It proves that the chain has come this far, even if all
+/// validators that the node reaches have empty databases.
 pub(super) fn observe(
     driver: &Driver<NodeDisk, NodeKeys>,
+    restart_height: Height,
     status: &StatusHandle,
     snapshot: Option<Progress>,
 ) -> Observation {
@@ -23,7 +27,7 @@ pub(super) fn observe(
     let own = config.me.and_then(|me| Some((driver.core().anchor().height(), config.validators.power(me)?.0)));
     Observation {
         executed: driver.executed().0,
-        network_height: driver.network_height().0,
+        network_height: driver.network_height().max(restart_height).0,
         knows_network: driver.knows_network(),
         reports: driver.validator_reports().into_iter().chain(own).map(|(height, power)| (height.0, power)).collect(),
         total_power: config.validators.total().0,

@@ -79,7 +79,17 @@ fn validators_that_are_reverted_together_stop_and_are_restarted_from_a_full_node
     }
 
     let restart_height = super::read(&devnet.path("restart.json"))["height"].as_u64().unwrap();
-    (0..=FULL_NODE).for_each(|node| devnet.run(node));
+
+    // The empty validators agree on height 0, but the document shows that they are behind.
+    VALIDATORS.for_each(|node| devnet.run(node));
+    for node in VALIDATORS {
+        wait("a validator that knows that it is behind", || {
+            devnet.readiness(node).filter(|body| body.contains(&format!("at height 0 of {restart_height}")))
+        });
+        assert_eq!(devnet.get(node, &format!("/v1/accounts/{recipient}")).unwrap().0, 503);
+    }
+
+    devnet.run(FULL_NODE);
     for node in 0..=FULL_NODE {
         devnet.wait_height(node, restart_height + 3);
         assert_eq!(hash_at(&devnet, node, paid_at), paid_in, "node {node}");
