@@ -169,7 +169,7 @@ pub enum Halt {
     /// S5: the key has signed a vote that its record lacks.
     #[error(
         "this key has signed a vote in view {1} of epoch {0} that is not in the signing record, so the data directory was \
-         reverted or the key was copied: replace the key, or restart the chain if a third of the power is affected"
+         reverted or the key was copied: stop every copy, and follow docs/runbooks/signed-elsewhere.md"
     )]
     SignedElsewhere(Epoch, View),
     /// P3: this node does not support the epoch's protocol version.
