@@ -67,7 +67,11 @@ def write_body(action: Action) -> bytes:
 def read_action(reader: Reader, kind: int, party: Address) -> Action:
     if kind not in _KINDS:
         raise DecodeError("UnknownKind", f"kind {kind} is not supported")
-    action = _KINDS[kind](party, *(_FIELDS[field.name].read(reader) for field in fields(_KINDS[kind])[1:]))
+
+    action_type = _KINDS[kind]
+    values = [_FIELDS[field.name].read(reader) for field in fields(action_type)[1:]]
+    action = action_type(party, *values)
+
     if isinstance(action, SetKeys):
         _check_key_count(action.keys)
         require(1 <= action.threshold <= len(action.keys), "the threshold must be from 1 to the number of keys")
@@ -84,6 +88,7 @@ def read_keys(reader: Reader, count: int) -> tuple[Address, ...]:
         key = reader.take(33)
         require(key.startswith(_ED25519), "the signature scheme of every key must be 1 (Ed25519)")
         keys.append(key[1:])
+
     require(all(one < other for one, other in pairwise(keys)), "keys must be distinct and in ascending order")
     require(not any(map(_ed25519.is_small_order, keys)), "a key must not be of small order; anybody can sign for it")
     return tuple(map(Address, keys))
@@ -137,6 +142,7 @@ def _read_definition(reader: Reader) -> AssetDefinition:
     require(decimals <= DECIMALS_MAX, f"an asset can have at most {DECIMALS_MAX} decimals")
     require(1 <= cap <= SUPPLY_MAX, "the cap must be from 1 to 2**63 - 1 base units")
     require(bits < 16, "only the lowest four bits of the powers may be set")
+
     powers = Powers(*(bool(bits >> bit & 1) for bit in range(4)))
     return AssetDefinition(code, decimals, Roles(*map(Address, roles)), cap, powers)
 

@@ -6,6 +6,8 @@ from ._encoding import Reader, sha256, u64
 
 COUNT_MAX = 128
 _FINALIZE = 4
+# A member begins with its key of 32 bytes and its power of 8 bytes.
+_MEMBER_BYTES = 42
 
 
 @dataclass(frozen=True)
@@ -59,11 +61,13 @@ def decode_headers(encoded: bytes) -> tuple[list[Block], Certificate]:
 
 def decode_link(encoded: bytes) -> Link:
     reader = _open(encoded)
-    block, certificate = _block(reader), _certificate(reader)
-    members = [reader.take(42) for _ in range(_count(reader, minimum=1))]
+    block = _block(reader)
+    certificate = _certificate(reader)
+    members = [reader.take(_MEMBER_BYTES) for _ in range(_count(reader, minimum=1))]
     reader.finish()
     if block.epoch + 1 == 2**64:
         raise ValueError("the link's epoch has no successor")
+
     members_hash = sha256(b"bizra/v1/validators\0", u64(block.epoch + 1), u64(len(members)), *members)
     powers = [(member[:32], int.from_bytes(member[32:40], "big")) for member in members]
     return Link(block, certificate, powers, members_hash)
@@ -84,7 +88,10 @@ def _count(reader: Reader, minimum: int) -> int:
 
 def _vote(reader: Reader) -> Vote:
     start = reader.offset
-    epoch, _view, kind, block_hash = reader.integer(8), reader.take(8), reader.integer(1), reader.take(32)
+    epoch = reader.integer(8)
+    reader.take(8)  # view
+    kind = reader.integer(1)
+    block_hash = reader.take(32)
     if not 1 <= kind <= _FINALIZE:
         raise ValueError(f"vote kind {kind} is unknown")
     return Vote(epoch, kind, block_hash, reader.since(start))
@@ -97,18 +104,28 @@ def _certificate(reader: Reader) -> Certificate:
 
 def _block(reader: Reader) -> Block:
     start = reader.offset
-    epoch, _height, parent = reader.integer(8), reader.take(8), reader.take(32)
+    epoch = reader.integer(8)
+    reader.take(8)  # height
+    parent = reader.take(32)
     reader.take(8 + 2 + 4 + 8)  # view, proposer, version and time
-    checkpoint, _state, receipts_root = reader.integer(8), reader.take(32), reader.take(32)
+    checkpoint = reader.integer(8)
+    reader.take(32)  # state
+    receipts_root = reader.take(32)
+
     if (boundary := reader.integer(1)) > 1:
         raise ValueError(f"the boundary flag must be 0 or 1, not {boundary}")
     next_validators = reader.take(32 + 32 + 4)[:32] if boundary else None
+
     hashed = [b"bizra/v1/block\0", reader.since(start)]
     batches = reader.integer(2)
     hashed += [u64(batches), reader.take(32 * batches)]
+
     reports = reader.integer(1)
     hashed.append(u64(reports))
     for _ in range(2 * reports):
-        vote, signer, signature = _vote(reader), reader.take(2), reader.take(64)
+        vote = _vote(reader)
+        signer = reader.take(2)
+        signature = reader.take(64)
         hashed += [signer, vote.encoded, signature]
+
     return Block(epoch, parent, checkpoint, receipts_root, next_validators, sha256(*hashed))

@@ -33,10 +33,13 @@ def verify(public_key: bytes, message: bytes, signature: bytes) -> bool:
 
 def verify_cofactored(public_key: bytes, message: bytes, signature: bytes) -> bool:
     """Checks that 8·(R + k·A - S·B) is the identity."""
-    a, r, base = _decode(public_key), _decode(signature[:32]), _decode(_BASE)
+    a = _decode(public_key)
+    r = _decode(signature[:32])
+    base = _decode(_BASE)
     s = int.from_bytes(signature[32:], "little")
     if a is None or r is None or base is None or s >= _ORDER:
         return False
+
     k = int.from_bytes(hashlib.sha512(signature[:32] + public_key + message).digest(), "little") % _ORDER
     return _has_small_order(_add(_add(r, _multiply(k, a)), _multiply(_ORDER - s, base)))
 
@@ -46,14 +49,16 @@ def is_safe_key(public_key: bytes) -> bool:
     """Returns false if no key can sign for this public key, or if anyone can."""
     # Every payment needs this check, so it avoids the square root of x² = u/v.
     yy = (int.from_bytes(public_key, "little") % 2**255) ** 2 % _P
-    u, v = yy - 1, (_D * yy + 1) % _P
+    u = yy - 1
+    v = (_D * yy + 1) % _P
     # The points of order 1 and 2 have x = 0, those of order 4 have y = 0, and those of order 8 have x² + y² = 0.
     return u * yy * (u + yy * v) % _P != 0 and _is_square(u * v % _P)
 
 
 def _is_square(value: int) -> bool:
     """Computes the Jacobi symbol of a nonzero field element by quadratic reciprocity."""
-    modulus, flips = _P, 0
+    modulus = _P
+    flips = 0
     while value:
         if not value & 1:
             zeros = (value & -value).bit_length() - 1
@@ -85,10 +90,14 @@ def _decode(encoded: bytes) -> _Point | None:
 
 def _add(left: _Point, right: _Point) -> _Point:
     """The Edwards addition law over a common denominator. It is complete, so it also doubles."""
-    (x1, y1, z1), (x2, y2, z2) = left, right
-    xx, yy, zz = x1 * x2 % _P, y1 * y2 % _P, z1 * z2 % _P
+    x1, y1, z1 = left
+    x2, y2, z2 = right
+    xx = x1 * x2 % _P
+    yy = y1 * y2 % _P
+    zz = z1 * z2 % _P
     cross = _D * xx * yy % _P
-    x_denominator, y_denominator = (zz * zz + cross) % _P, (zz * zz - cross) % _P
+    x_denominator = (zz * zz + cross) % _P
+    y_denominator = (zz * zz - cross) % _P
     x = zz * (x1 * y2 + y1 * x2) * y_denominator
     y = zz * (yy + xx) * x_denominator
     return (x % _P, y % _P, x_denominator * y_denominator % _P)

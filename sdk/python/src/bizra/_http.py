@@ -23,7 +23,12 @@ RESPONSE_MAX_BYTES = 4 * 2**20
 _IDLE_CONNECTIONS_MAX = 16
 # Nodes send a heartbeat after 10 idle seconds.
 _STREAM_SILENCE_SECONDS = 30
+_STREAM_PIECE_BYTES = 65536
 _RETRY_AFTER_MAX_SECONDS = 3600
+# Besides all server errors: a timeout, a node that is behind, and a rate limit.
+_TRANSIENT_STATUSES = (408, 412, 429)
+# A client spreads its requests as if this many shared the rate limit.
+_SHARERS = 4
 
 
 class _DeadlineReader(io.RawIOBase):
@@ -61,8 +66,10 @@ class Transport:
             raise ValueError("the URL must have the form http://HOST:PORT or https://HOST:PORT, with an optional path")
         if ca_file is not None and parts.scheme != "https":
             raise ValueError("ca_file needs an https URL")
+
         self._tls = ssl.create_default_context(cafile=ca_file) if parts.scheme == "https" else None
-        self._host, self._port = parts.hostname, parts.port or (443 if self._tls else 80)
+        self._host = parts.hostname
+        self._port = parts.port or (443 if self._tls else 80)
         self._base_path = parts.path.rstrip("/")
         self._token = token
         self._timeout = timeout
@@ -74,6 +81,7 @@ class Transport:
         """Sends a GET, or a POST of `body`, and returns the JSON response. `wait` extends the deadline."""
         headers = self._authorization() | ({} if body is None else {"Content-Type": "application/json"})
         deadline = time.monotonic() + self._timeout + wait
+
         idle = self._take_idle()
         with self._translate_errors():
             if idle is not None:
@@ -97,7 +105,7 @@ class Transport:
                         raise bad_response("it is not an event stream")
                     while True:
                         reader.deadline = time.monotonic() + _STREAM_SILENCE_SECONDS
-                        if not (piece := response.read1(65536)):
+                        if not (piece := response.read1(_STREAM_PIECE_BYTES)):
                             return
                         yield piece
         finally:
@@ -146,6 +154,7 @@ class Transport:
             connection.connect()
         connection.sock.settimeout(_remaining(deadline))
         connection.request("GET" if body is None else "POST", self._base_path + path, body, headers)
+
         reader = _DeadlineReader(connection.sock, deadline)
         connection.response_class = lambda _socket, method: http.client.HTTPResponse(reader, method=method)  # type: ignore[assignment, arg-type]
         return connection.getresponse(), reader
@@ -169,15 +178,18 @@ class Transport:
         except BaseException:
             connection.close()
             raise
+
         if len(idle := self._idle()) < _IDLE_CONNECTIONS_MAX and not response.will_close:
             idle.append(connection)
         else:
             connection.close()
+
         rejection = None if 200 <= response.status < 300 else _rejection(response, content)
         pause = max(_rate_limit_pause(response), rejection.retry_after if rejection else 0)
         self.pause_until = time.monotonic() + pause
         if rejection:
             raise rejection
+
         try:
             return parse_json(content)
         except ValueError as error:
@@ -208,15 +220,17 @@ def bad_response(detail: str) -> RequestError:
 
 def problem_error(status: int, content: bytes, retry_after: float = 0) -> RequestError:
     """Converts a problem document, or any other error page of a proxy."""
-    transient = status in (408, 412, 429) or status >= 500
+    transient = status in _TRANSIENT_STATUSES or status >= 500
     try:
         problem = parse_json(content)
-        reason, detail = as_text(problem["title"]), as_text(problem["detail"])
+        reason = as_text(problem["title"])
+        detail = as_text(problem["detail"])
         if reason == "HistoryChanged":
             return HistoryChanged(detail, as_integer(problem["commonHeight"]))
         transient = transient or problem.get("retry") is True
     except (ValueError, KeyError, TypeError):
-        reason, detail = "HttpError", f"status {status}: {content[:200].decode(errors='replace')!r}"
+        reason = "HttpError"
+        detail = f"status {status}: {content[:200].decode(errors='replace')!r}"
     return RequestError(reason, detail, status, transient, retry_after)
 
 
@@ -236,8 +250,12 @@ def _rate_limit_pause(response: http.client.HTTPResponse) -> float:
     numbers = [int(number[0]) for header in headers if (number := re.match("[0-9]{1,10}", header))]
     if len(numbers) < len(headers):
         return 0
+
     limit, remaining, reset = numbers
-    return min(4 * reset / (remaining + 4), _RETRY_AFTER_MAX_SECONDS) if 2 * remaining < limit else 0
+    is_half_used = 2 * remaining < limit
+    if not is_half_used:
+        return 0
+    return min(_SHARERS * reset / (remaining + _SHARERS), _RETRY_AFTER_MAX_SECONDS)
 
 
 def _remaining(deadline: float) -> float:

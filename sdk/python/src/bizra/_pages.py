@@ -38,7 +38,8 @@ def paged(read: Read, path: str, field: str, convert: Callable[[Any], _T]) -> tu
     def all_rows() -> Iterator[_T]:
         yield from first_rows
         cursor = first_cursor
-        while after := cursor:
+        while cursor:
+            after = cursor
             page, rows, cursor = read(f"{path}&after={quote(after, safe='')}", convert_page)
             if any(gap not in first.get("gaps", []) for gap in page.get("gaps", [])):
                 raise RequestError("Pruned", "history was pruned during the listing; request it again")

@@ -81,11 +81,14 @@ class Proof:
         """Returns the root that the paths lead to, or raises `ValueError` if the proof is inconsistent."""
         if self.outcome > len(FAILURES):
             raise ValueError(f"outcome {self.outcome} is unknown")
-        if self.height == 0 or self.checkpoint != self.height + -self.height % _CHECKPOINT_BLOCKS:
+        blocks_to_checkpoint = -self.height % _CHECKPOINT_BLOCKS
+        if self.height == 0 or self.checkpoint != self.height + blocks_to_checkpoint:
             raise ValueError(f"checkpoint {self.checkpoint} does not cover height {self.height}")
+
         outcome = self.transaction_id + u64(self.height) + self.index.to_bytes(4, "big") + bytes([self.outcome])
         transactions_root = _climb(self.transaction_id, self.index, self.transactions, self.transaction_path)
         outcomes_root = _climb(outcome, self.index, self.transactions, self.receipt_path)
+
         block = u64(self.height) + transactions_root + outcomes_root
         return _climb(block, (self.height - 1) % _CHECKPOINT_BLOCKS, _CHECKPOINT_BLOCKS, self.block_path)
 
@@ -94,14 +97,19 @@ def _climb(leaf: bytes, index: int, size: int, path: list[bytes]) -> bytes:
     """Returns the root of an RFC 6962 tree with `size` leaves."""
     if index >= size:
         raise ValueError(f"a tree of {size} leaves has no index {index}")
-    node, siblings = sha256(b"\0", leaf), path[::-1]
+
+    node = sha256(b"\0", leaf)
+    siblings = path[::-1]
     while size > 1:
         # The last node of a level with an odd size has no sibling, and moves up unchanged.
-        if index ^ 1 < size:
+        sibling_index = index ^ 1
+        if sibling_index < size:
             if not siblings:
                 raise ValueError("a Merkle path is too short")
             node = sha256(b"\1", siblings.pop(), node) if index % 2 else sha256(b"\1", node, siblings.pop())
-        index, size = index // 2, (size + 1) // 2
+        index = index // 2
+        size = (size + 1) // 2
+
     if siblings:
         raise ValueError("a Merkle path is too long")
     return node

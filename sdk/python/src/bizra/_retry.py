@@ -18,10 +18,12 @@ class Backoff:
 
     def __init__(self, seconds: float = math.inf, pause_max: float = 1) -> None:
         self._deadline = time.monotonic() + seconds
-        self._pause, self._pause_max = 0.05, pause_max
+        self._pause = 0.05
+        self._pause_max = pause_max
 
     def next_pause(self) -> float:
-        pause, self._pause = self._pause, min(2 * self._pause, self._pause_max)
+        pause = self._pause
+        self._pause = min(2 * pause, self._pause_max)
         return pause * random.uniform(0.75, 1)
 
     def sleep_or_raise(self, error: RequestError) -> None:
@@ -34,7 +36,8 @@ class Backoff:
 
 def with_retries(operation: Callable[[], _T], is_transient: Callable[[Exception], bool]) -> _T:
     """Repeats an operation for about 10 seconds after its first transient failure."""
-    deadline, backoff = math.inf, Backoff()
+    deadline = math.inf
+    backoff = Backoff()
     while True:
         try:
             return operation()

@@ -42,8 +42,10 @@ def _updates(
     transport: Transport, query: Mapping[str, str], last: Cursor | None
 ) -> Generator[tuple[Cursor, Event | None], None, None]:
     """Yields each new cursor, with its event if it has one."""
-    follow, backoff = query["follow"] == "true", Backoff(READ_RETRY_SECONDS)
+    follow = query["follow"] == "true"
+    backoff = Backoff(READ_RETRY_SECONDS)
     catching_up = Backoff()
+
     while True:
         try:
             with closing(_connect(transport, query, last)) as pieces:
@@ -55,6 +57,7 @@ def _updates(
                         continue
                     # A subscription that has worked once outlasts an outage of any length.
                     backoff = Backoff() if follow else Backoff(READ_RETRY_SECONDS)
+
             if not follow:
                 return
             raise RequestError("NoResponse", "the event stream ended", transient=True)
@@ -63,9 +66,13 @@ def _updates(
             is_behind = error.reason == "FutureHeight"
             if not error.transient and not is_behind:
                 raise
+
             # A position may be mistyped, but a cursor comes from a node that had its block.
             has_cursor = last is not None and last.text.count(":") > 1
-            (catching_up if follow and is_behind and has_cursor else backoff).sleep_or_raise(error)
+            if follow and is_behind and has_cursor:
+                catching_up.sleep_or_raise(error)
+            else:
+                backoff.sleep_or_raise(error)
 
 
 def _is_new(cursor: Cursor, event: Event | None, last: Cursor | None) -> bool:
@@ -88,6 +95,7 @@ def _connect(transport: Transport, query: Mapping[str, str], last: Cursor | None
             raise RequestError("UnsupportedFilter", detail, 400) from error
     else:
         return
+
     yield from transport.stream(path, {"Last-Event-ID": str(last.position)} if last else {})
 
 
@@ -99,6 +107,7 @@ def _messages(pieces: Iterable[bytes]) -> Iterator[dict[bytes, bytes]]:
         *lines, rest = (rest + piece).split(b"\n")
         if len(rest) > RESPONSE_MAX_BYTES:
             raise bad_response("an event is too large")
+
         for line in lines:
             name, _, value = line.rstrip(b"\r").partition(b":")
             if name in (b"id", b"event", b"data"):
@@ -106,6 +115,7 @@ def _messages(pieces: Iterable[bytes]) -> Iterator[dict[bytes, bytes]]:
             elif not line.strip():
                 yield message
                 message = {}
+
     if rest or message:
         raise RequestError("NoResponse", "the event stream ended inside an event", transient=True)
 
@@ -116,9 +126,11 @@ def _read(message: dict[bytes, bytes]) -> tuple[Cursor | None, Event | None]:
         cursor = Cursor.parse(message[b"id"].decode()) if b"id" in message else None
         if b"data" not in message:
             return cursor, None
+
         fields = parse_json(message[b"data"])
         if message.get(b"event") == b"error":
             raise problem_error(as_integer(fields["status"]), message[b"data"])
+
         position = Position(as_integer(fields["height"]), as_integer(fields["index"]))
         cursor = cursor or Cursor(str(position), position)
         return cursor, Event(position, as_text(fields["type"]), fields, cursor.text)

@@ -36,12 +36,14 @@ class Address:
             return address
         if not isinstance(address, str):
             raise TypeError(f"an address must be a str or an Address, not {type(address).__name__}")
+
         # Messages never quote the text, because it could be a mistyped secret key.
         text = address.strip()
         if not text.isascii():
             raise AddressError("the address has a character that is not ASCII")
         if text.lower().startswith(_PREFIX + "1"):
             return cls(_decode_bech32m(text))
+
         digits = text.lower().removeprefix("0x")
         if not re.fullmatch("[0-9a-f]+", digits):
             raise AddressError(f"an address must start with {_PREFIX}1 or be 64 hex digits")
@@ -68,11 +70,13 @@ def _decode_bech32m(text: str) -> bytes:
         raise AddressError("the address mixes uppercase and lowercase letters")
     if len(text) != _LENGTH:
         raise AddressError(f"a {_PREFIX}1 address must have {_LENGTH} characters, not {len(text)}")
+
     groups = [_ALPHABET.find(character) for character in text.lower()[len(_PREFIX) + 1 :]]
     if -1 in groups:
         raise AddressError(f"character {len(_PREFIX) + 2 + groups.index(-1)} of the address is not valid in Bech32m")
     if _residue(groups) != _BECH32M:
         raise AddressError("the address has a wrong checksum; check it for a typo")
+
     number = 0
     for group in groups[:_DATA_CHARACTERS]:
         number = number << 5 | group

@@ -14,9 +14,11 @@ def parse_amount(text: str, decimals: int) -> int:
         raise TypeError(f"an amount must be text such as '12.50', not {type(text).__name__}")
     if not (match := re.fullmatch(r"([0-9]+)(?:\.([0-9]+))?", text.strip())):
         raise ValueError(f"an amount must be digits with an optional decimal point, such as 12.50, not {text!r:.80}")
+
     fraction = (match[2] or "").rstrip("0")
     if len(fraction) > decimals:
         raise ValueError(f"the amount {text!r:.80} has more than the asset's {decimals} decimal places")
+
     digits = (match[1] + fraction.ljust(decimals, "0")).lstrip("0") or "0"
     if len(digits) > 20 or int(digits) >= 2**64:
         raise ValueError(f"an amount can be at most {format_amount(2**64 - 1, decimals)}")

@@ -189,6 +189,7 @@ class Client:
             if error.reason == "NotFound":
                 return None
             raise
+
         if receipt.transaction_id != transaction_id.lower():
             raise bad_response("it is the receipt of another transaction")
         return receipt
@@ -207,6 +208,7 @@ class Client:
                 if not error.transient:
                     raise
                 failure = error
+
             pause = max(pauses.next_pause(), failure.retry_after if failure else 0)
             if time.monotonic() + pause > deadline:
                 raise TimeoutError(f"transaction {transaction_id} has no receipt yet") from failure
@@ -232,6 +234,7 @@ class Client:
         """
         if start is not None and after is not None:
             raise ValueError("give either start or after, not both")
+
         query = {"follow": "true" if follow else "false"}
         if names := types if isinstance(types, str) else ",".join(types):
             query["types"] = names
@@ -239,11 +242,14 @@ class Client:
             query["accounts"] = addresses
         if numbers := ",".join(str(check_unsigned("an asset", asset, 32)) for asset in assets):
             query["assets"] = numbers
+
         if start is not None:
             query["from"] = str(Position.parse(start))
         elif after is None:
             query["from"] = str(Position(self.chain().finalized_height + 1, 0))
-        return subscribe(self._transport, query, None if after is None else Cursor.parse(str(after)), on_progress)
+
+        last = None if after is None else Cursor.parse(str(after))
+        return subscribe(self._transport, query, last, on_progress)
 
     def export_receipt(self, transaction_id: str, *, timeout: float = 120) -> str:
         """Returns the content of an offline receipt file for a finalized transaction.
@@ -251,7 +257,8 @@ class Client:
         This waits until the transaction is provable, which takes up to about 17 seconds. After `timeout` seconds, it
         raises the node's last error.
         """
-        path, backoff = _transaction_path(transaction_id), Backoff(timeout)
+        path = _transaction_path(transaction_id)
+        backoff = Backoff(timeout)
 
         def await_read(path: str, convert: Callable[[Any], _T]) -> _T:
             return self._read(path, convert, backoff, awaited=("NotFound", "FutureHeight"))
@@ -259,6 +266,7 @@ class Client:
         transaction = self._read(path, lambda body: body.get("transaction"), awaited=("NotFound",))
         if transaction is None:
             raise RequestError("Pruned", "the node no longer stores the transaction; use one with longer retention")
+
         proof, checkpoint = await_read(f"{path}/proof", lambda body: (body, as_integer(body["checkpoint"])))
         headers, (_, certificate) = await_read(
             f"/v1/checkpoints/{checkpoint}/headers",
@@ -268,6 +276,7 @@ class Client:
             f"/v1/validator-sets/{certificate.vote.epoch}",
             lambda body: [as_text(body["members"][index]["consensusKey"]) for index, _ in certificate.signatures],
         )
+
         receipt = {
             "version": 1,
             "genesisHash": self.chain().genesis_hash,
@@ -298,6 +307,7 @@ class Client:
                     raise
                 selection = ""
                 continue
+
             if following <= epoch:
                 return links
             links += page

@@ -69,7 +69,8 @@ class Event:
     def effect(self) -> Action | None:
         """The applied action that the event reports, if any. Every `Transferred` event is a `Pay` of the coin."""
         fields = self.fields
-        asset, amount = fields.get("asset", COIN), as_decimal(fields.get("amount", "0"))
+        asset = fields.get("asset", COIN)
+        amount = as_decimal(fields.get("amount", "0"))
 
         def address(name: str) -> Address:
             return Address.parse(fields[name])

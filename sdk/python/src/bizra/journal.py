@@ -56,6 +56,7 @@ class FileJournal:
         content = self._file.readall()
         *lines, tail = content.split(b"\n")
         entries = [self._parse(line, number) for number, line in enumerate(lines, start=1)]
+
         self._loaded_bytes = len(content)
         if _is_torn(tail):
             self._loaded_bytes = self._file.truncate(len(content) - len(tail))
@@ -63,6 +64,7 @@ class FileJournal:
             # Only the newline is missing. An editor may have removed it after the payment was sent.
             entries.append(self._parse(tail, len(lines) + 1))
             self._loaded_bytes += self._file.write(b"\n")
+
         # The previous process may have stopped between its last write and the fsync.
         os.fsync(self._file.fileno())
         return entries
@@ -78,7 +80,10 @@ class FileJournal:
 
     def _extend(self, entries: Iterable[JournalEntry]) -> int:
         """Appends all entries with one fsync, or none. Returns their size in bytes."""
-        lines, size, written = b"".join(map(_format, entries)), self._size_bytes(), 0
+        lines = b"".join(map(_format, entries))
+        size = self._size_bytes()
+
+        written = 0
         try:
             while written < len(lines):
                 written += self._file.write(lines[written:])

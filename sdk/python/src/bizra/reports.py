@@ -26,7 +26,8 @@ class Unit:
 
     @classmethod
     def from_json(cls, body: Any) -> "Unit":
-        code, issuer = _optional(body, "code", as_text), _optional(body, "issuer", Address.parse)
+        code = _optional(body, "code", as_text)
+        issuer = _optional(body, "issuer", Address.parse)
         return cls(as_integer(body["asset"]), code, as_integer(body["decimals"]), issuer)
 
     def format(self, amount: int) -> str:
@@ -92,7 +93,8 @@ class Statement:
 
     @classmethod
     def from_json(cls, body: Any, movements: Iterable[Movement]) -> "Statement":
-        opening, closing = _optional(body, "openingBalance", as_decimal), _optional(body, "closingBalance", as_decimal)
+        opening = _optional(body, "openingBalance", as_decimal)
+        closing = _optional(body, "closingBalance", as_decimal)
         return cls(
             Unit.from_json(body),
             _optional(body, "fromHeight", as_integer),

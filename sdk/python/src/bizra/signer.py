@@ -50,6 +50,7 @@ class Signer:
                 content = file.read(_KEY_FILE_MAX_BYTES)
         except OSError as error:
             raise SignerError(f"cannot read the key file: {error}") from error
+
         digits = content.decode(_text_encoding(content), errors="replace").strip()
         if not re.fullmatch("[0-9a-fA-F]{64}", digits):
             raise SignerError(f"the key file {path} must contain 64 hex digits, as `bizra-node keygen` writes them")
@@ -63,6 +64,7 @@ class Signer:
             raise SignerError(f"the signer failed: {error!r}") from error
         if self._is_local:
             return signature
+
         if not isinstance(signature, bytes | bytearray | memoryview):
             raise SignerError(f"the signer must return bytes, not {type(signature).__name__}")
         signature = bytes(signature)

@@ -5,6 +5,7 @@ import struct
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import IntEnum
+from typing import NamedTuple
 
 from . import _ed25519
 from ._action_codec import kind_of, read_action, read_keys, require, write_body, write_keys
@@ -18,12 +19,23 @@ _FORMAT_1_MAX_BYTES = 708
 _FORMAT_2_MAX_BYTES = 2000
 _SIGNATURE_BYTES = 64
 _MEMO_MAX_BYTES = 512
+_SIGNERS_MAX = 16
+# The sender is one of the parties.
+_PARTIES_MAX = 4
+_ACTIONS_MAX = 16
 _CHAIN_ID = re.compile("[a-z0-9-]{1,32}")
 _HEADER = struct.Struct(">B32s32sQQQ")
 _SIGNING_PREFIXES = {1: b"bizra/v1/transaction\0", 2: b"bizra/v2/transaction\0"}
 
-# The chain ID, the sender, the nonce, the fee and the expiry height.
-_Header = tuple[str, Address, int, int, int]
+
+class _Header(NamedTuple):
+    """The fields with which a transaction begins in both formats."""
+
+    chain_id: str
+    sender: Address
+    nonce: int
+    fee: int
+    expiry_height: int
 
 
 class Kind(IntEnum):
@@ -49,6 +61,8 @@ class Kind(IntEnum):
 _BODY_BYTES = {2: 8, 3: 8, 5: 0, 6: 136, 7: 0, 8: 136, 9: 242, 10: 26, 11: 40}
 # Set in the first byte of a policy vote that includes a capacity.
 _HAS_CAPACITY = 0x80
+_POLICY_BYTES = 9
+_CAPACITY_BYTES = 17
 
 
 @dataclass(frozen=True, init=False)
@@ -67,7 +81,7 @@ class Transfer:
 
     def sign(self, signer: Signer, *, chain_id: str, nonce: int, fee: int, expiry_height: int) -> "Transaction":
         """Signs this transfer without contacting a node."""
-        header = (chain_id, signer.address, nonce, fee, expiry_height)
+        header = _Header(chain_id, signer.address, nonce, fee, expiry_height)
         unsigned = encode_transfer(self.recipient, self.amount, self.memo, header)
         return Transaction.decode(unsigned + signer.sign(signing_message(unsigned)))
 
@@ -97,7 +111,7 @@ class Atomic:
         """Encodes the actions in format 2 without contacting a node. All keys in `signers` must then sign."""
         if not re.fullmatch("[0-9a-fA-F]{64}", genesis_hash):
             raise ValueError("genesis_hash must be 64 hex digits")
-        header = (chain_id, Address.parse(sender), nonce, fee, expiry_height)
+        header = _Header(chain_id, Address.parse(sender), nonce, fee, expiry_height)
         unsigned = encode_atomic(self, set(map(Address.parse, signers)), genesis_hash, header)
         return UnsignedTransaction.decode(signing_message(unsigned))
 
@@ -156,13 +170,15 @@ class UnsignedTransaction(_Fields):
         message = bytes(memoryview(message))
         if not message.startswith(_SIGNING_PREFIXES[2] + b"\2"):
             raise DecodeError("UnknownVersion", "the bytes are not the message of a transaction in format 2")
+
         unsigned = message.removeprefix(_SIGNING_PREFIXES[2])
         signers = Reader(unsigned[1:]).integer(1)
         return cls(**vars(_decode(unsigned + bytes(_SIGNATURE_BYTES * signers))), message=message)
 
     def sign(self, *signers: Signer, signatures: Iterable[bytes] = ()) -> Transaction:
         """Signs with `signers`, and adds the co-signers' `signatures` over `message`. Both may be in any order."""
-        local, others = {signer.address: signer for signer in signers}, list(signatures)
+        local = {signer.address: signer for signer in signers}
+        others = list(signatures)
 
         def signature_of(key: Address) -> bytes:
             if key in local:
@@ -179,15 +195,16 @@ class UnsignedTransaction(_Fields):
 def encode_transfer(recipient: Address, amount: int, memo: bytes, header: _Header) -> bytes:
     """Returns a transaction in format 1 without its signature."""
     body = struct.pack(">32sQH", recipient.public_key, amount, len(memo)) + memo
-    return b"\1" + _write_header(Kind.Transfer, *header) + body
+    return b"\1" + _write_header(Kind.Transfer, header) + body
 
 
 def encode_atomic(body: Atomic, keys: set[Address], genesis_hash: str, header: _Header) -> bytes:
     """Returns a transaction in format 2 without its signatures. Only decoding checks all of its rules."""
     kinds = [kind_of(action) for action in body.actions]
-    parties = _parties(header[1], body.actions)
+    parties = _parties(header.sender, body.actions)
     _check_counts(len(keys), len(parties), len(kinds))
-    parts = [b"\2", _write_header(len(keys), *header), bytes.fromhex(genesis_hash)]
+
+    parts = [b"\2", _write_header(len(keys), header), bytes.fromhex(genesis_hash)]
     parts += [bytes([len(parties) - 1]), *(party.public_key for party in parties[1:]), bytes([len(kinds)])]
     for kind, action in zip(kinds, body.actions, strict=True):
         parts += [bytes([kind, parties.index(Address.parse(action.party))]), write_body(action)]
@@ -214,9 +231,8 @@ def _memo_bytes(memo: bytes | str) -> bytes:
     return memo
 
 
-def _write_header(
-    kind_or_signers: int, chain_id: str, sender: Address, nonce: int, fee: int, expiry_height: int
-) -> bytes:
+def _write_header(kind_or_signers: int, header: _Header) -> bytes:
+    chain_id, sender, nonce, fee, expiry_height = header
     for name, value in (("nonce", nonce), ("fee", fee), ("expiry_height", expiry_height)):
         check_unsigned(name, value)
     if expiry_height == 0:
@@ -232,29 +248,37 @@ def _parties(sender: Address, actions: Iterable[Action]) -> list[Address]:
 
 
 def _check_counts(signers: int, parties: int, actions: int) -> None:
-    require(1 <= signers <= 16, "a transaction must have 1 to 16 signers")
-    require(parties <= 4, "a transaction can have at most 3 parties besides its sender")
-    require(1 <= actions <= 16, "a transaction must have 1 to 16 actions")
+    require(1 <= signers <= _SIGNERS_MAX, f"a transaction must have 1 to {_SIGNERS_MAX} signers")
+    require(parties <= _PARTIES_MAX, f"a transaction can have at most {_PARTIES_MAX - 1} parties besides its sender")
+    require(1 <= actions <= _ACTIONS_MAX, f"a transaction must have 1 to {_ACTIONS_MAX} actions")
 
 
 def _decode(encoded: bytes) -> _Fields:
     reader = Reader(encoded)
     version = reader.integer(1)
-    if len(encoded) > (limit := _FORMAT_2_MAX_BYTES if version == 2 else _FORMAT_1_MAX_BYTES):
+    limit = _FORMAT_2_MAX_BYTES if version == 2 else _FORMAT_1_MAX_BYTES
+    if len(encoded) > limit:
         raise DecodeError("TooLarge", f"the signed transaction has {len(encoded)} bytes; at most {limit} are allowed")
     if version not in _SIGNING_PREFIXES:
         raise DecodeError("UnknownVersion", f"encoding version {version} is not supported")
+
     kind_or_signers, padded_chain_id, key, nonce, fee, expiry_height = _HEADER.unpack(reader.take(_HEADER.size))
     sender = Address(key)
+
     if version == 2:
         genesis_hash = reader.take(32).hex()
         kind, body = _read_actions(reader, sender, kind_or_signers)
         signers = read_keys(reader, kind_or_signers)
     else:
-        genesis_hash, kind, body, signers = None, kind_or_signers, _read_body(reader, kind_or_signers), (sender,)
+        genesis_hash = None
+        kind = kind_or_signers
+        body = _read_body(reader, kind_or_signers)
+        signers = (sender,)
+
     id = transaction_id(encoded)
     reader.take(_SIGNATURE_BYTES * len(signers))
     reader.finish()
+
     chain_id = padded_chain_id.rstrip(b"\0").decode("latin-1")
     if not _CHAIN_ID.fullmatch(chain_id):
         raise DecodeError("MalformedChainId", "a chain ID must be 1 to 32 characters from a-z, 0-9 and -")
@@ -268,6 +292,7 @@ def _read_actions(reader: Reader, sender: Address, signers: int) -> tuple[int, T
     parties = [sender, *(Address(reader.take(32)) for _ in range(reader.integer(1)))]
     count = reader.integer(1)
     _check_counts(signers, len(parties), count)
+
     actions = []
     for index in range(count):
         try:
@@ -281,6 +306,7 @@ def _read_actions(reader: Reader, sender: Address, signers: int) -> tuple[int, T
             actions.append(read_action(reader, kind, parties[party]))
         except DecodeError as error:
             raise DecodeError(error.reason, f"action {index}: {error.detail}") from None
+
     require(parties == _parties(sender, actions), "the parties must be listed once, in the order of their first action")
     return Kind.Atomic, Atomic(actions, _read_memo(reader))
 
@@ -298,8 +324,8 @@ def _read_body(reader: Reader, kind: int) -> Transfer | bytes:
         length = reader.take(1)
         return length + reader.take(length[0])
     if kind == Kind.UpdatePolicy:
-        policy = reader.take(9)
-        return policy + reader.take(17 if policy[0] & _HAS_CAPACITY else 0)
+        policy = reader.take(_POLICY_BYTES)
+        return policy + reader.take(_CAPACITY_BYTES if policy[0] & _HAS_CAPACITY else 0)
     if kind not in _BODY_BYTES:
         raise DecodeError("UnknownKind", f"transaction kind {kind} is not supported")
     return reader.take(_BODY_BYTES[kind])

@@ -39,7 +39,8 @@ class ValidatorList:
             fields = as_object(parse_json(document), *names)
             _check_version(fields)
             members = [as_object(member, "publicKey", "power") for member in as_list(fields["validators"])]
-            genesis_hash, domain = as_bytes(fields["genesisHash"], 32), as_bytes(fields["domain"], 32)
+            genesis_hash = as_bytes(fields["genesisHash"], 32)
+            domain = as_bytes(fields["domain"], 32)
             epoch = as_integer(fields["epoch"])
             return cls(as_text(fields["chainId"]), genesis_hash, domain, epoch, _read_powers(members))
         except ValueError as error:
@@ -83,17 +84,22 @@ class ValidatorList:
         return current
 
     def _follow(self, link: Link) -> "ValidatorList":
-        vote, signatures, keys = link.certificate.vote, link.certificate.signatures, list(self.powers)
+        vote = link.certificate.vote
+        signatures = link.certificate.signatures
+        keys = list(self.powers)
         if link.block.next_validators != link.members_hash:
             raise ValueError("the block does not commit to these members")
         if not vote.finalizes(link.block):
             raise ValueError("the certificate does not finalize the block")
+
         indices = [index for index, _ in signatures]
         if indices != sorted(set(indices)) or any(index >= len(keys) for index in indices):
             raise ValueError("the signers are not ascending indices of the validator list")
+
         message = vote.message(self.domain)
         if not all(_ed25519.verify(keys[index], message, signature) for index, signature in signatures):
             raise ValueError("a signature is invalid; an earlier link may be missing, or the chain was restarted")
+
         if not self.is_quorum(keys[index] for index in indices):
             raise ValueError("the signers do not have more than two thirds of the power")
         return replace(self, epoch=link.block.epoch + 1, powers=_powers(link.members))

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from . import _ed25519
 from ._encoding import check_unsigned
@@ -19,6 +20,7 @@ from ._wallet.context import Context, is_transient
 from ._wallet.delivery import Delivery
 from ._wallet.intake import Intake
 from ._wallet.keyring import Keyring, Signers
+from ._wallet.record import Record
 from ._wallet.sql_store import check_id
 from ._wallet.storage import Storage, resolve_location
 from .actions import COIN, KEYS_MAX, Action, Clawback, Mint, Pay
@@ -38,6 +40,18 @@ class Sponsor:
 
     account: Address | str
     signers: Sequence[Signer]
+
+
+class _Party(NamedTuple):
+    account: Address
+    signers: Signers
+
+
+class _Running(NamedTuple):
+    """The wallet's threads, and the process that has them."""
+
+    pid: int
+    context: Context
 
 
 class Wallet:
@@ -65,18 +79,22 @@ class Wallet:
         sponsor: Signer | Sponsor | None = None,
         trust_node: bool = False,
     ) -> None:
-        self._owner = self._sender = _party("a wallet", signer, account)
+        self._owner = _party("a wallet", signer, account)
+        self._sender = self._owner
         if isinstance(sponsor, Sponsor):
             self._sender = _party("a sponsor", sponsor.signers, sponsor.account)
         elif sponsor is not None:
             self._sender = _party("a sponsor", sponsor, None)
-        self.address = self._owner[0]
-        self._client, self._journal, self._trust_node = client, journal, trust_node
+
+        self.address = self._owner.account
+        self._client = client
+        self._journal = journal
+        self._trust_node = trust_node
         self._location = None if store is None else resolve_location(store)
         self._is_closed = False
         # By process ID, because a forked child inherits no threads, and may inherit locks that are held.
         self._start_locks: dict[int, threading.Lock] = {}
-        self._running = os.getpid(), self._start()
+        self._running = _Running(os.getpid(), self._start())
 
     def __enter__(self) -> "Wallet":  # noqa: PYI034 (`Self` needs Python 3.11)
         return self
@@ -101,7 +119,8 @@ class Wallet:
         chain's minimum. Without `timeout`, in seconds, the call waits indefinitely once the payment is stored.
         """
         id = uuid.uuid4().hex if id is None else id
-        return self._await(self.pay_async(to, amount, asset=asset, memo=memo, fee=fee, id=id), id, timeout)
+        future = self.pay_async(to, amount, asset=asset, memo=memo, fee=fee, id=id)
+        return self._await(future, id, timeout)
 
     def pay_async(
         self,
@@ -115,7 +134,9 @@ class Wallet:
     ) -> Future[Receipt]:
         """Like `pay`, but returns at once. Canceling the future ends the wait, and does not cancel the payment."""
         pay = Pay(self.address, check_unsigned("asset", asset, 32), Address.parse(to), check_unsigned("amount", amount))
-        context, request = self._context(), Atomic([pay], memo)
+        context = self._context()
+        request = Atomic([pay], memo)
+
         # With fewer keys, every payment is within the size limit.
         if len(context.keyring.signers) > KEYS_MAX:
             context.keyring.normalize(request, ())
@@ -136,7 +157,8 @@ class Wallet:
         `co_signers` sign for the other parties, and for the keys that an action adds.
         """
         id = uuid.uuid4().hex if id is None else id
-        return self._await(self.execute_async(actions, memo=memo, fee=fee, id=id, co_signers=co_signers), id, timeout)
+        future = self.execute_async(actions, memo=memo, fee=fee, id=id, co_signers=co_signers)
+        return self._await(future, id, timeout)
 
     def execute_async(
         self,
@@ -148,7 +170,8 @@ class Wallet:
         co_signers: Iterable[Signer] = (),
     ) -> Future[Receipt]:
         """Like `execute`, but returns at once."""
-        context, co_signers = self._context(), tuple(co_signers)
+        context = self._context()
+        co_signers = tuple(co_signers)
         request = context.keyring.normalize(Atomic(actions, memo), co_signers)
         if self.address not in (context.keyring.sender, *(action.party for action in request.actions)):
             raise ValueError("the wallet's account performs none of the actions; use a wallet of the sponsor instead")
@@ -156,24 +179,21 @@ class Wallet:
 
     def status(self, id: str) -> PaymentStatus | None:
         """Returns what the store holds for an ID, or None. None does not prove that no call is about to store it."""
-        context, ids = self._context(), [self._check_id(id)]
+        context = self._context()
+        ids = [self._check_id(id)]
         if context.storage.history:
             with_retries(context.prepare, is_transient)
-        if not (records := with_retries(lambda: context.store.get(context.account, ids), is_transient)):
+
+        records = with_retries(lambda: context.store.get(context.account, ids), is_transient)
+        if not records:
             return None
-        [record], blocker = records, context.blocker
-        if (outcome := record.outcome) and outcome.reason is None:
-            return PaymentStatus(id, "Applied", record.nonce, record.receipt())
-        if outcome:
-            return PaymentStatus(id, "NotApplied", record.nonce, record.receipt(), outcome.reason, outcome.detail)
-        if not record.is_open:
-            return PaymentStatus(id, "Unknown", record.nonce)
-        is_held_up = blocker and record.sender == context.sender and blocker.nonce <= record.signed_nonce
-        return PaymentStatus(id, "Open", record.nonce, blocker=blocker if is_held_up else None)
+        [record] = records
+        return _status(id, record, context)
 
     def wait(self, id: str, timeout: float | None = None) -> Receipt:
         """Returns the result of `pay` or `execute` for a stored ID. Another ID raises `OutcomeUnknown`."""
-        return self._await(self._context().calls.add(Call(self._check_id(id))), id, timeout)
+        future = self._context().calls.add(Call(self._check_id(id)))
+        return self._await(future, id, timeout)
 
     def cancel(self, id: str, timeout: float | None = None) -> PaymentStatus:
         """Tries to cancel a payment, and returns its final status, which can be `Applied`.
@@ -181,7 +201,9 @@ class Wallet:
         An unused ID can never be paid afterward. After `OutcomeUnknown`, call `cancel` again.
         """
         with suppress(NotApplied):
-            self._await(self._context().calls.add(Call(self._check_id(id), cancels=True)), id, timeout)
+            future = self._context().calls.add(Call(self._check_id(id), cancels=True))
+            self._await(future, id, timeout)
+
         if (status := self.status(id)) is None:
             raise OutcomeUnknown("UnknownId", "the store no longer has a payment with this ID", id)
         return status
@@ -190,6 +212,7 @@ class Wallet:
         """Returns futures by ID for the open payments, and for those that a journal had left unfinished."""
         context = self._context()
         with_retries(context.prepare, is_transient)
+
         records = with_retries(lambda: context.store.open(context.sender, sys.maxsize), is_transient)
         ids = context.storage.unclaimed | {record.id: None for record in records if record.account == context.account}
         return {id: context.calls.add(Call(id)) for id in ids}
@@ -197,13 +220,14 @@ class Wallet:
     def close(self) -> None:
         """Stops the delivery and closes the store or journal file. Calls that wait fail with `OutcomeUnknown`."""
         self._is_closed = True
-        if self._running[0] == os.getpid():
-            self._running[1].close()
+        if self._running.pid == os.getpid():
+            self._running.context.close()
 
     def _start(self) -> Context:
-        keyring = Keyring(*self._owner, *self._sender)
+        keyring = Keyring(self._owner.account, self._owner.signers, self._sender.account, self._sender.signers)
         storage = Storage(self._location, self._journal, keyring, self._trust_node)
         context = Context(self._client, keyring, storage, self._trust_node)
+
         threading.Thread(target=Intake(context).run, name="bizra-intake", daemon=True).start()
         threading.Thread(target=Delivery(context).run, name="bizra-delivery", daemon=True).start()
         weakref.finalize(self, context.abandon).atexit = False
@@ -212,13 +236,15 @@ class Wallet:
     def _context(self) -> Context:
         if self._is_closed:
             raise RuntimeError("the wallet is closed")
-        if self._running[0] != (pid := os.getpid()):
+
+        pid = os.getpid()
+        if self._running.pid != pid:
             if self._location is None:
                 raise JournalError("the wallet was created before a fork, so it could pay an ID twice; give it a store")
             with self._start_locks.setdefault(pid, threading.Lock()):
-                if self._running[0] != pid:
-                    self._running = pid, self._start()
-        return self._running[1]
+                if self._running.pid != pid:
+                    self._running = _Running(pid, self._start())
+        return self._running.context
 
     def _check_id(self, id: str) -> str:
         if not (isinstance(id, str) and id):
@@ -240,14 +266,30 @@ class Wallet:
             concurrent.futures.wait([future], timeout)
         finally:
             timed_out = future.cancel()
+
         if timed_out:
-            blocker = self._running[1].blocker
+            blocker = self._running.context.blocker
             raise OutcomeUnknown("Timeout", f"the payment has no outcome after {timeout} s", id, blocker)
         return future.result()
 
 
-def _party(role: str, signer: Signer | Iterable[Signer], account: Address | str | None) -> tuple[Address, Signers]:
+def _status(id: str, record: Record, context: Context) -> PaymentStatus:
+    outcome = record.outcome
+    if outcome and outcome.reason is None:
+        return PaymentStatus(id, "Applied", record.nonce, record.receipt())
+    if outcome:
+        return PaymentStatus(id, "NotApplied", record.nonce, record.receipt(), outcome.reason, outcome.detail)
+    if not record.is_open:
+        return PaymentStatus(id, "Unknown", record.nonce)
+
+    blocker = context.blocker
+    is_held_up = blocker and record.sender == context.sender and blocker.nonce <= record.signed_nonce
+    return PaymentStatus(id, "Open", record.nonce, blocker=blocker if is_held_up else None)
+
+
+def _party(role: str, signer: Signer | Iterable[Signer], account: Address | str | None) -> _Party:
     signers = tuple(signer) if isinstance(signer, Iterable) else (signer,)
-    if not 1 <= len(signers) <= (1 if account is None else KEYS_MAX):
+    signers_max = 1 if account is None else KEYS_MAX
+    if not 1 <= len(signers) <= signers_max:
         raise ValueError(f"{role} needs one signer, or an account and 1 to {KEYS_MAX} signers")
-    return signers[0].address if account is None else Address.parse(account), signers
+    return _Party(signers[0].address if account is None else Address.parse(account), signers)

@@ -18,18 +18,22 @@ class Budget:
     def __init__(self, context: Context, chain: Chain, account: Account, position: Position) -> None:
         self.chain = chain
         self.is_idle = not position.has_open
-        self._context, self._account = context, account
+        self._context = context
+        self._account = account
         self._next_nonce = max(position.next_nonce, account.next_nonce)
         self._balance = max(0, account.balance - position.cost)
-        self._keys, self._holding = cache(context.node.keys), cache(context.node.holding)
+
+        self._keys = cache(context.node.keys)
+        self._holding = cache(context.node.holding)
         self._has_validator_or_stake = cache(context.node.has_validator_or_stake)
 
     def reserve(self, cost: int) -> int:
         """Returns the payment's nonce."""
-        self._balance -= cost
+        nonce = self._next_nonce
         self._next_nonce += 1
+        self._balance -= cost
         self.is_idle = False
-        return self._next_nonce - 1
+        return nonce
 
     def refusal(self, request: Atomic, signers: Signers, fee: int, cost: int) -> Outcome | None:
         sender = self._context.keyring.sender
@@ -40,26 +44,28 @@ class Budget:
             return _refuse("FeeTooLow", f"the fee is {fee}, and the chain's minimum is {self.chain.minimum_fee}")
         if self._is_sender_unknown():
             return _refuse("UnknownSender", f"{sender} has never held the coin; fund it, or give the wallet a sponsor")
+
         # An open payment could change the keys and the holdings.
         return self._check_payment(request, signers) if self.is_idle else None
 
     def _is_sender_unknown(self) -> bool:
         keyring = self._context.keyring
-        return (
-            self._account.balance == self._account.nonce == 0
-            and [signer.address for signer in keyring.sender_signers] == [keyring.sender]
-            and not self._has_validator_or_stake(self._context.sender)
-        )
+        is_unused = self._account.balance == 0 and self._account.nonce == 0
+        has_initial_key = [signer.address for signer in keyring.sender_signers] == [keyring.sender]
+        return is_unused and has_initial_key and not self._has_validator_or_stake(self._context.sender)
 
     def _check_payment(self, request: Atomic, signers: Signers) -> Outcome | None:
-        payer, keys = self._context.keyring.account, [signer.address for signer in signers]
+        payer = self._context.keyring.account
+        keys = [signer.address for signer in signers]
         pay = single_payment(request, payer)
         if pay is None or (pay.asset == COIN and keys == [payer]):
             return None
+
         if not authorizes(self._keys(self._context.account), keys):
             return _refuse("Unauthorized", f"the wallet has too few of the current keys of {payer}")
         if pay.asset == COIN:
             return None
+
         if (holding := self._holding(pay.asset, self._context.account)) is None:
             return _refuse("UnknownAsset", f"no asset has the number {pay.asset}")
         if holding.balance < pay.amount:

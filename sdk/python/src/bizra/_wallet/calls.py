@@ -31,6 +31,13 @@ class Call:
     # The payment's nonce when the call began to wait.
     nonce: int | None = None
 
+    def inherit(self, earlier: "Call") -> None:
+        """Takes the co-signers and the request of an earlier call for the same ID, unless this call has its own."""
+        self.co_signers = self.co_signers or earlier.co_signers
+        if self.request is None:
+            self.request = earlier.request
+            self.fee = earlier.fee
+
     def end(self, result: Receipt | Exception) -> None:
         """Runs the caller's callbacks, so no lock may be held."""
         try:
@@ -46,7 +53,8 @@ class Call:
 
     def answer(self, record: Record) -> None:
         """Ends the call with a stored record that is not open."""
-        outcome, receipt = record.outcome, record.receipt()
+        outcome = record.outcome
+        receipt = record.receipt()
         if outcome is None:
             detail = f"the node cannot tell which transaction used nonce {record.nonce}; use one with longer retention"
             self.end_unknown("Pruned", detail)
@@ -82,26 +90,32 @@ class Calls:
         with self._changed:
             self._group = [call for call in self._group if call.nonce is None and not call.future.done()]
             while not self.closed.is_set():
-                while self._queued and len(self._group) < GROUP_MAX:
-                    if not (call := self._queued.popleft()).future.done():
-                        self._group.append(call)
+                self._fill_group()
                 if self._group:
                     return self._group
                 self._changed.wait()
         return []
+
+    def _fill_group(self) -> None:
+        while self._queued and len(self._group) < GROUP_MAX:
+            call = self._queued.popleft()
+            if not call.future.done():
+                self._group.append(call)
 
     def watch(self, pairs: Sequence[tuple[Call, Record]]) -> None:
         """Lets calls wait for their open records."""
         with self._changed:
             now = time.monotonic()
             for call, record in pairs:
-                call.nonce, call.since = record.nonce, now
-                others = self._waiting.get(call.id)
-                if others:
-                    call.co_signers = call.co_signers or others[-1].co_signers
-                    if call.request is None:
-                        call.request, call.fee = others[-1].request, others[-1].fee
-                self._waiting[call.id] = [*(c for c in others if not c.future.done()), call] if others else [call]
+                call.nonce = record.nonce
+                call.since = now
+
+                earlier = self._waiting.get(call.id, [])
+                if earlier:
+                    call.inherit(earlier[-1])
+                unanswered = [other for other in earlier if not other.future.done()]
+                self._waiting[call.id] = [*unanswered, call]
+
         if pairs:
             self.wake_delivery.set()
 
@@ -137,5 +151,6 @@ class Calls:
             self.closed.set()
             self._changed.notify()
         self.wake_delivery.set()
+
         for call in self.unanswered():
             call.end_unknown("Closed", "the wallet was closed")

@@ -16,8 +16,13 @@ log = logging.getLogger("bizra.wallet")
 
 class Context:
     def __init__(self, client: Client, keyring: Keyring, storage: Storage, trust_node: bool) -> None:
-        self.keyring, self.storage, self.store, self.trust_node = keyring, storage, storage.store, trust_node
-        self.account, self.sender = keyring.account.hex(), keyring.sender.hex()
+        self.keyring = keyring
+        self.storage = storage
+        self.store = storage.store
+        self.trust_node = trust_node
+        self.account = keyring.account.hex()
+        self.sender = keyring.sender.hex()
+
         self.calls = Calls()
         self.node = Node(client, self.calls.closed)
         # What stopped the last round of delivery.

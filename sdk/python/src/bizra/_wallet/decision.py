@@ -75,17 +75,20 @@ def decide(responses: Sequence[Response], situation: Situation) -> Step | Finali
     """Decides a payment's next step from one node's responses to its versions, oldest first."""
     if Response.Applied in responses:
         return _last(responses, Response.Applied)
+
     newest = responses[-1] if responses else Response.Unsent
     if newest in PAST:
         return _decide_used_nonce(responses)
     if newest in (Response.Unsent, Response.Pending):
         return Step.Resend
+
     if newest in OUTDATED:
         must_keep_fee = newest is Response.FeeTooLow and situation.has_fixed_fee and not situation.is_cancellation
         if situation.can_sign and not must_keep_fee:
             return Step.Renew
         if newest is not Response.Unauthorized and not situation.is_cancellation:
             return Step.Cancel
+
     if not situation.is_first:
         return Step.Resend
     if newest is Response.Gap:

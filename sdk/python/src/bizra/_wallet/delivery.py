@@ -25,13 +25,16 @@ class Delivery:
         self._logged: object = None
 
     def run(self) -> None:
-        context, calls, backoff = self._context, self._context.calls, Backoff(pause_max=_PAUSE_MAX_SECONDS)
+        context = self._context
+        calls = context.calls
+        backoff = Backoff(pause_max=_PAUSE_MAX_SECONDS)
         while True:
             calls.wake_delivery.clear()
             if context.is_abandoned and not calls.unanswered():
                 context.close()
             if calls.closed.is_set():
                 return
+
             started = time.monotonic()
             try:
                 has_progress = self._deliver(started)
@@ -41,7 +44,9 @@ class Delivery:
                 self._fail(error, started)
                 calls.closed.wait(backoff.next_pause())
                 continue
-            if not has_progress and (self._window or self._needs_replay):
+
+            has_work = bool(self._window) or self._needs_replay
+            if has_work and not has_progress:
                 # A new call shortens the pause, but a stream of calls must not remove it.
                 calls.closed.wait(_PAUSE_MIN_SECONDS)
                 calls.wake_delivery.wait(max(0, backoff.next_pause() - _PAUSE_MIN_SECONDS))
@@ -51,11 +56,14 @@ class Delivery:
 
     def _deliver(self, started: float) -> bool:
         """Returns whether a record has changed."""
-        context, store = self._context, self._context.store
+        context = self._context
+        store = context.store
         if context.storage.history and context.storage.history.records:
             context.prepare()
+
         self._window = store.open(context.sender, GROUP_MAX)
-        self._answer(started)
+        self._answer_finished_calls(started)
+
         reports = []
         if self._needs_replay and store.from_nonce(context.sender, 0, 1):
             context.prepare()
@@ -63,6 +71,7 @@ class Delivery:
         if self._window:
             context.prepare()
             reports.append(self._commit(Round(context).run(self._window)))
+
         self._needs_replay = any(report.needs_replay for report in reports)
         self._publish(reports, started)
         return any(report.changes for report in reports)
@@ -73,29 +82,44 @@ class Delivery:
             log.debug("updated %d payments from nonce %s", len(report.changes), report.changes[0].nonce)
         return report
 
-    def _answer(self, started: float) -> None:
+    def _answer_finished_calls(self, started: float) -> None:
         """Reads the awaited records that have left the window, whichever wallet finished them."""
-        context, calls, window = self._context, self._context.calls, self._window
-        still_open = {record.id for record in window if record.account == context.account}
-        awaited = calls.waiting_ids(high=window[-1].signed_nonce) if len(window) == GROUP_MAX else calls.waiting_ids()
+        context = self._context
+        still_open = {record.id for record in self._window if record.account == context.account}
+
+        # Unless the window is full, it covers all nonces.
+        if len(self._window) == GROUP_MAX:
+            awaited = context.calls.waiting_ids(high=self._window[-1].signed_nonce)
+        else:
+            awaited = context.calls.waiting_ids()
+
         ids = [id for id in awaited if id not in still_open]
         for start in range(0, len(ids), GROUP_MAX):
-            group = ids[start : start + GROUP_MAX]
-            stored = {record.id: record for record in context.store.get(context.account, group)}
-            for call in calls.take([id for id in group if id not in stored or not stored[id].is_open], started):
-                if call.id in stored:
-                    call.answer(stored[call.id])
-                else:
-                    call.end(StoreError(f"the store has lost payment {call.id!r}; check the chain before repeating it"))
+            self._answer_group(ids[start : start + GROUP_MAX], started)
+
+    def _answer_group(self, ids: Sequence[str], started: float) -> None:
+        context = self._context
+        stored = {record.id: record for record in context.store.get(context.account, ids)}
+        finished = [id for id in ids if id not in stored or not stored[id].is_open]
+
+        for call in context.calls.take(finished, started):
+            if call.id in stored:
+                call.answer(stored[call.id])
+            else:
+                call.end(StoreError(f"the store has lost payment {call.id!r}; check the chain before repeating it"))
 
     def _publish(self, reports: Sequence[Report], started: float) -> None:
-        calls, report = self._context.calls, next((report for report in reports if report.blocker), Report())
-        blocker = self._context.blocker = report.blocker
+        calls = self._context.calls
+        report = next((report for report in reports if report.blocker), Report())
+        blocker = report.blocker
+        self._context.blocker = blocker
         if blocker is None:
             self._logged = None
             return
+
         if not report.changes:
             self._warn((blocker.nonce, blocker.reason), blocker)
+
         if report.is_blocked:
             remedy = "remove the cause"
             if blocker.reason == "Unauthorized":
@@ -104,10 +128,12 @@ class Delivery:
                 call.end_unknown(blocker.reason, f"delivery continues when you {remedy}", blocker)
 
     def _fail(self, error: Exception, started: float) -> None:
-        calls, (reason, detail) = self._context.calls, describe(error)
+        calls = self._context.calls
+        reason, detail = describe(error)
         if self._window:
             self._context.blocker = Blocker(self._window[0].signed_nonce, self._window[0].id, reason, detail)
         self._warn(reason, error)
+
         if not is_transient(error):
             for call in calls.take(calls.waiting_ids(), started):
                 call.end_unknown(reason, detail)

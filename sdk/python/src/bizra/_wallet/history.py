@@ -17,13 +17,21 @@ _SHARED = "wallets may have shared the journal; check on the chain what was paid
 
 def entry_for(old: Record | None, new: Record) -> JournalEntry | None:
     """Returns the entry that records a change. An applied payment needs none, because the chain has its receipt."""
-    if new.outcome and new.outcome.reason is not None and not (old and old.outcome):
-        return JournalEntry(new.id, _unsigned(new), new.outcome.reason)
-    return JournalEntry(new.id, *new.versions[-1]) if old is None or old.versions != new.versions else None
+    had_outcome = old is not None and old.outcome is not None
+    if new.outcome and new.outcome.reason is not None and not had_outcome:
+        return JournalEntry(new.id, _refusal_marker(new), new.outcome.reason)
+
+    if old is not None and old.versions == new.versions:
+        return None
+    newest = new.versions[-1]
+    return JournalEntry(new.id, newest.encoded, newest.cancels)
 
 
-def _unsigned(record: Record) -> bytes:
-    return record.versions[0].encoded[: -len(_NO_SIGNATURE)] + _NO_SIGNATURE if record.versions else b""
+def _refusal_marker(record: Record) -> bytes:
+    """Returns the first version without its last signature. An entry with it records that nothing was applied."""
+    if not record.versions:
+        return b""
+    return record.versions[0].encoded[: -len(_NO_SIGNATURE)] + _NO_SIGNATURE
 
 
 class History:
@@ -35,6 +43,7 @@ class History:
         self._replaced: dict[str, list[Version]] = {}
         # One payment's ID for each chain ID and genesis hash.
         self._chains: dict[tuple[str, str | None], str] = {}
+
         for entry in entries:
             is_outcome = not entry.transaction or entry.transaction.endswith(_NO_SIGNATURE)
             read = self._read_outcome if is_outcome else self._read_version
@@ -55,6 +64,7 @@ class History:
         parked = [record for record in self.records.values() if record.outcome is None]
         nonces = {sender: node.account(sender).nonce for sender in {record.sender for record in parked}}
         records = [record._replace(is_open=True) for record in parked if record.signed_nonce >= nonces[record.sender]]
+
         for record in records:
             for version in self._replaced.get(record.id, ()):
                 # Submitting a version with an unused nonce would pay it.
@@ -69,7 +79,8 @@ class History:
             versions = (Version(entry.transaction),) if entry.transaction else ()
             sender = self._decode_request(entry).sender if versions else self._keyring.sender
             record = Record(entry.id, self._keyring.account.hex(), sender.hex(), versions=versions)
-        if record.outcome or entry.transaction != _unsigned(record):
+
+        if record.outcome or entry.transaction != _refusal_marker(record):
             return record
         detail = "nothing was signed" if record.nonce is None else "the payment failed or was canceled"
         return record.with_outcome(Outcome(entry.cancels, f"{detail}, as the journal records"))
@@ -77,17 +88,22 @@ class History:
     def _read_version(self, entry: JournalEntry, record: Record | None) -> Record:
         version = Version(entry.transaction, entry.cancels)
         transaction = self._decode_request(entry) if entry.cancels is None else version.decode()
-        sender, nonce = transaction.sender.hex(), transaction.nonce
+        sender = transaction.sender.hex()
+        nonce = transaction.nonce
         if not transaction.has_valid_signature():
             raise ValueError("it is not correctly signed")
-        if entry.cancels is not None and (record is None or (record.sender, record.nonce) != (sender, nonce)):
+
+        follows_same_nonce = record is not None and record.sender == sender and record.nonce == nonce
+        if entry.cancels is not None and not follows_same_nonce:
             raise ValueError("its cancellation follows no payment with the same nonce")
         if record is None:
             return Record(entry.id, self._keyring.account.hex(), sender, nonce, versions=(version,), fixed_fee=None)
+
         if record.outcome and record.nonce != nonce:
             raise ValueError(f"it is signed after its outcome; {_SHARED}")
         if entry.cancels is None and (record.sender, record.request()) != (sender, request_of(transaction)):
             raise ValueError("its versions differ in sender, recipient, asset, amount or memo")
+
         if record.nonce == nonce:
             return record.with_version(version, 0)
         self._replaced.setdefault(entry.id, []).extend(record.versions)
@@ -98,6 +114,7 @@ class History:
         parties = [transaction.sender, *(action.party for action in request_of(transaction).actions)]
         if self._keyring.account not in parties:
             raise ValueError(f"it is from another sender, {transaction.sender}")
+
         self._chains.setdefault((transaction.chain_id, transaction.genesis_hash), entry.id)
         return transaction
 

@@ -40,7 +40,8 @@ class FileJournalStore(_JournalStore):
 
     def __init__(self, journal: FileJournal, records: Iterable[Record]) -> None:
         super().__init__(records)
-        self._journal, self._size_bytes = journal, journal._loaded_bytes
+        self._journal = journal
+        self._size_bytes = journal._loaded_bytes
 
     def _write(self, records: Sequence[Record]) -> None:
         if entries := self._entries(records):
@@ -62,7 +63,8 @@ class CustomJournalStore(_JournalStore):
 
     def __init__(self, journal: Journal, records: Iterable[Record], entries: Iterable[JournalEntry]) -> None:
         super().__init__(records)
-        self._journal, self._known = journal, set(entries)
+        self._journal = journal
+        self._known = set(entries)
         # The changes of a write that failed. The journal may have any of them.
         self._uncertain: dict[JournalEntry, Record] = {}
 
@@ -70,6 +72,7 @@ class CustomJournalStore(_JournalStore):
         entries = self._entries(records)
         if (entries or self._uncertain) and self._reload():
             raise Conflict
+
         if entries:
             self._uncertain = entries
             for entry in entries:
@@ -92,6 +95,7 @@ class CustomJournalStore(_JournalStore):
         gained = set(load(self._journal)) - self._known
         if not gained <= self._uncertain.keys():
             raise JournalError(_SHARED)
+
         super()._write([record for entry, record in self._uncertain.items() if entry in gained])
         self._known |= gained
         self._uncertain = {}

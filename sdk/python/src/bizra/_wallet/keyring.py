@@ -13,7 +13,7 @@ from ..address import Address
 from ..errors import SignerError
 from ..responses import Chain
 from ..signer import Signer
-from ..transaction import Atomic, Transaction, encode_atomic, encode_transfer, signing_message
+from ..transaction import Atomic, Transaction, _Header, encode_atomic, encode_transfer, signing_message
 from .record import Version, single_payment
 
 # Distinct keys, in the order of their signatures.
@@ -46,9 +46,12 @@ class Keyring:
     """`sender` is the sponsor, or else the account."""
 
     def __init__(self, account: Address, signers: Signers, sender: Address, sender_signers: Signers) -> None:
-        self.account, self.sender = account, sender
-        self.signers, self.sender_signers = ordered(signers + sender_signers), ordered(sender_signers)
-        self._lock, self._is_closed = threading.Lock(), False
+        self.account = account
+        self.sender = sender
+        self.signers = ordered(signers + sender_signers)
+        self.sender_signers = ordered(sender_signers)
+        self._lock = threading.Lock()
+        self._is_closed = False
 
     def close(self) -> None:
         """Waits for the signers, so that the application can close their sessions afterward."""
@@ -62,20 +65,23 @@ class Keyring:
     def normalize(self, request: Atomic, co_signers: Signers) -> Atomic:
         """Returns the request as a store would, or raises the error that makes its transaction invalid."""
         keys = [signer.address for signer in self.signers_with(co_signers)]
-        terms = {"nonce": 0, "fee": 0, "expiry_height": 1}
-        body = request.prepare(self.sender, keys, chain_id="any", genesis_hash="0" * 64, **terms).body
+        unsigned = request.prepare(
+            self.sender, keys, chain_id="any", genesis_hash="0" * 64, nonce=0, fee=0, expiry_height=1
+        )
+        body = unsigned.body
         assert isinstance(body, Atomic)
         return body
 
     def draft(self, request: Atomic, signers: Signers, chain: Chain, nonce: int, fee: int, expiry_height: int) -> Draft:
         """Uses format 1 where possible, which every protocol version accepts."""
-        header = (chain.chain_id, self.sender, nonce, fee, expiry_height)
+        header = _Header(chain.chain_id, self.sender, nonce, fee, expiry_height)
         pay = single_payment(request, self.sender)
-        if pay and pay.asset == COIN and len(signers) == 1 and signers[0].address == self.sender:
+        signs_alone = len(signers) == 1 and signers[0].address == self.sender
+        if pay and pay.asset == COIN and signs_alone:
             return Draft(encode_transfer(pay.recipient, pay.amount, request.memo, header), signers)
-        return Draft(
-            encode_atomic(request, {signer.address for signer in signers}, chain.genesis_hash, header), signers
-        )
+
+        keys = {signer.address for signer in signers}
+        return Draft(encode_atomic(request, keys, chain.genesis_hash, header), signers)
 
     def sign_each(self, drafts: Iterable[Draft], deadline: float = math.inf) -> Iterator[bytes | SignerError]:
         """Signs in order, as many drafts at once as their signers allow. It stops early after the deadline."""
@@ -98,9 +104,11 @@ class Keyring:
                 return list(pool.map(Draft.sign, drafts))
 
     def sign(self, request: Atomic, signers: Signers, chain: Chain, nonce: int, fee: int) -> bytes:
-        [signed] = self.sign_each([self.draft(request, signers, chain, nonce, fee, chain.choose_expiry_height())])
+        draft = self.draft(request, signers, chain, nonce, fee, chain.choose_expiry_height())
+        [signed] = self.sign_each([draft])
         if isinstance(signed, SignerError):
             raise signed
+
         # With more keys than before, a transaction can exceed the size limit.
         return Transaction.decode(signed).encoded
 

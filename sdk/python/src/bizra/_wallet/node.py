@@ -3,7 +3,8 @@
 import threading
 import time
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, TypeVar
+from http import HTTPStatus
+from typing import Any, NamedTuple, TypeVar
 
 from .._batch import Result
 from .._encoding import as_bool, as_decimal
@@ -31,10 +32,17 @@ def authorizes(keys: AccountKeys, signers: Iterable[Address]) -> bool:
     return len(set(keys.keys).intersection(signers)) >= keys.threshold
 
 
+class _ChainRead(NamedTuple):
+    chain: Chain
+    # The monotonic time at which the request began.
+    started: float
+
+
 class Node:
     def __init__(self, client: Client, closed: threading.Event) -> None:
-        self._client, self._closed = client, closed
-        self._chain: tuple[Chain, float] | None = None
+        self._client = client
+        self._closed = closed
+        self._chain: _ChainRead | None = None
         self._batch_size = GROUP_MAX
         # The height of the newest receipt. Reads should not return older data.
         self._height = 0
@@ -42,12 +50,16 @@ class Node:
 
     def chain(self, since: float) -> Chain:
         """Returns the chain's state from a read that began after the monotonic time `since`."""
-        if (known := self._chain) and known[1] > since:
-            return known[0]
-        read_at, chain = time.monotonic(), self._read("/v1/chain", Chain.from_json)
-        if known and (known[0].chain_id, known[0].genesis_hash) != (chain.chain_id, chain.genesis_hash):
+        known = self._chain
+        if known and known.started > since:
+            return known.chain
+
+        started = time.monotonic()
+        chain = self._read("/v1/chain", Chain.from_json)
+        if known and not _is_same_chain(known.chain, chain):
             raise RequestError("WrongChain", "the node is on another chain than when the wallet opened; check the URL")
-        self._chain = chain, read_at
+
+        self._chain = _ChainRead(chain, started)
         return chain
 
     def recent_chain(self) -> Chain:
@@ -69,10 +81,7 @@ class Node:
             return None
 
     def has_validator_or_stake(self, address: str) -> bool:
-        return self._read(
-            f"/v1/validators/{address}",
-            lambda body: as_bool(body["registered"]) or bool(as_decimal(body["reservedStake"]) or body["unbonding"]),
-        )
+        return self._read(f"/v1/validators/{address}", _has_validator_or_stake)
 
     def submit_some(self, transactions: Sequence[bytes]) -> list[Result]:
         """Submits the first transactions, at least one, and returns their results."""
@@ -83,6 +92,7 @@ class Node:
         except RequestError:
             self._batch_size = max(1, len(batch) // 2)
             raise
+
         self._batch_size = min(GROUP_MAX, 2 * self._batch_size)
         self._height = max([self._height] + [result.height for result in results if isinstance(result, Receipt)])
         return results
@@ -98,7 +108,8 @@ class Node:
         try:
             body = self._client._transport.request(f"{path}?minHeight={self._height}")
         except RequestError as error:
-            self._lagging_reads += error.status == 412
+            if error.status == HTTPStatus.PRECONDITION_FAILED:
+                self._lagging_reads += 1
             # A chain that was restored from a backup can stay below the height for days.
             if self._lagging_reads >= _LAGGING_READS_MAX:
                 self._height = 0
@@ -109,3 +120,11 @@ class Node:
     def _pace(self) -> None:
         if self._closed.wait(max(0, self._client._transport.pause_until - time.monotonic())):
             raise RequestError("Closed", "the wallet was closed")
+
+
+def _is_same_chain(one: Chain, other: Chain) -> bool:
+    return one.chain_id == other.chain_id and one.genesis_hash == other.genesis_hash
+
+
+def _has_validator_or_stake(body: Any) -> bool:
+    return as_bool(body["registered"]) or bool(as_decimal(body["reservedStake"]) or body["unbonding"])

@@ -24,6 +24,7 @@ class PostgresStore(SqlStore):
         # The driver's errors quote a malformed URL, and any part of a password that it mistakes for another field.
         if settings is None or any("@" in str(settings.get(name)) for name in ("host", "port", "dbname")):
             raise StoreError("the PostgreSQL URL is invalid; check its parameters, and percent-encode its password")
+
         timeout = settings.get("connect_timeout", CALL_MAX_SECONDS)
         self._settings = make_conninfo(url, connect_timeout=timeout, client_encoding="UTF8")
 

@@ -34,53 +34,74 @@ class Renewal:
 
     def situation(self, record: Record, version: Version, response: Response, is_first: bool) -> Situation:
         can_sign = response in OUTDATED and self._permit(record, version, response) is not None
-        return Situation(is_first, version.cancels is not None, record.fixed_fee is not False, can_sign)
+        return Situation(
+            is_first=is_first,
+            is_cancellation=version.cancels is not None,
+            has_fixed_fee=record.fixed_fee is not False,
+            can_sign=can_sign,
+        )
 
     def renew(self, record: Record, version: Version, response: Response) -> Record | None:
         """Adds a version with the same nonce, if the chain confirms the rejection."""
         permit = self._permit(record, version, response)
-        if not permit or not self._confirms(version.decode(), response):
+        if not permit or not self._would_renewal_help(version.decode(), response):
             return None
+
         log.info("signing payment %r again with nonce %s after %s", record.id, record.nonce, response.name)
         return self._sign(record, permit, version.cancels)
 
     def cancel(self, record: Record, reason: str) -> Record:
         log.info("canceling payment %r with nonce %s after %s", record.id, record.nonce, reason)
-        return record.with_version(self._context.keyring.cancellation(self._chain(), record.signed_nonce, reason), 0)
+        cancellation = self._context.keyring.cancellation(self._chain(), record.signed_nonce, reason)
+        return record.with_version(cancellation, cost=0)
 
     def renumber(self, record: Record) -> Record | None:
         """Moves a superseded payment to the next nonce, if that is allowed and possible."""
-        context, version = self._context, record.versions[-1]
+        context = self._context
+        version = record.versions[-1]
         if not context.trust_node or version.cancels is not None:
             return None
         if not (permit := self._permit(record, version, Response.NonceUsed)):
             return None
-        if (nonce := self._next_nonce) is None:
-            nonce = context.store.position(context.sender, context.node.account(context.sender).next_nonce).next_nonce
+
+        nonce = self._next_nonce
+        if nonce is None:
+            account = context.node.account(context.sender)
+            nonce = context.store.position(context.sender, account.next_nonce).next_nonce
+
         log.warning("another transaction used nonce %s; payment %r moves to nonce %d", record.nonce, record.id, nonce)
         moved = self._sign(record._replace(nonce=nonce, versions=()), permit, None)
         self._next_nonce = nonce + 1
         return moved
 
     def _sign(self, record: Record, permit: _Permit, cancels: str | None) -> Record:
-        keyring, fee = self._context.keyring, self._chain().minimum_fee if permit.fee is None else permit.fee
-        new = Version(keyring.sign(permit.request, permit.signers, self._chain(), record.signed_nonce, fee), cancels)
-        return record.with_version(new, cost_of(permit.request, keyring.sender, fee) if cancels is None else 0)
+        keyring = self._context.keyring
+        chain = self._chain()
+        fee = chain.minimum_fee if permit.fee is None else permit.fee
 
-    def _confirms(self, transaction: Transaction, response: Response) -> bool:
+        encoded = keyring.sign(permit.request, permit.signers, chain, record.signed_nonce, fee)
+        cost = cost_of(permit.request, keyring.sender, fee) if cancels is None else 0
+        return record.with_version(Version(encoded, cancels), cost)
+
+    def _would_renewal_help(self, transaction: Transaction, response: Response) -> bool:
+        """Returns whether the chain confirms the rejection. A node that lags must not cause endless versions."""
         if response is Response.Unauthorized:
             return not authorizes(self._sender_keys(), transaction.signers)
         if response is Response.FeeTooLow:
             return transaction.fee < self._chain().minimum_fee
-        return not 0 < transaction.expiry_height - self._chain().finalized_height <= _EXPIRY_MAX_BLOCKS
+
+        blocks_left = transaction.expiry_height - self._chain().finalized_height
+        return not 0 < blocks_left <= _EXPIRY_MAX_BLOCKS
 
     def _permit(self, record: Record, version: Version, response: Response) -> _Permit | None:
-        keyring, old = self._context.keyring, version.decode()
+        keyring = self._context.keyring
+        old = version.decode()
         if version.cancels is None:
             permit = self._payment_permit(record, old, response)
         else:
             # Any stored transaction can be labeled as a cancellation, so its content is never copied.
             permit = _Permit(keyring.cancellation_request(), keyring.sender_signers, None)
+
         if permit and response is Response.Unauthorized:
             keys = tuple(signer.address for signer in permit.signers)
             if keys == old.signers or not authorizes(self._sender_keys(), keys):
@@ -89,27 +110,37 @@ class Renewal:
 
     def _payment_permit(self, record: Record, old: Transaction, response: Response) -> _Permit | None:
         """Others can write to a shared store. There, a key signs only what it has signed or a call has stated."""
-        context, keyring, is_shared = self._context, self._context.keyring, self._context.storage.is_shared
+        context = self._context
+        keyring = context.keyring
+        is_shared = context.storage.is_shared
         try:
-            request, first = request_of(old), record.request()
+            request = request_of(old)
+            first_request = record.request()
         except (StoreError, DecodeError):
             return None  # A validator operation, or a damaged first version.
+
         call = context.calls.newest(record.id) if record.account == context.account else None
-        held = keyring.signers_with(call.co_signers if call else ())
-        same = tuple(signer for signer in held if signer.address in old.signers)
+        held_signers = keyring.signers_with(call.co_signers if call else ())
         fee = None if record.fixed_fee is False else old.fee
-        can_repeat = response is not Response.Unauthorized and len(same) == len(old.signers)
-        if can_repeat and (not is_shared or (request == first and self._is_signed_for(record, old))):
-            return _Permit(request, same, fee)
+
+        # The keys of the old version can repeat their own signatures.
+        old_signers = tuple(signer for signer in held_signers if signer.address in old.signers)
+        can_repeat = response is not Response.Unauthorized and len(old_signers) == len(old.signers)
+        if can_repeat and not is_shared:
+            return _Permit(request, old_signers, fee)
+        if can_repeat and request == first_request and self._is_signed_for(record, old):
+            return _Permit(request, old_signers, fee)
+
         if is_shared:
-            return _Permit(call.request, held, call.fee) if call and call.request and call.request == first else None
+            if call and call.request and call.request == first_request:
+                return _Permit(call.request, held_signers, call.fee)
+            return None
+
         acts_alone = all(action.party in (keyring.account, keyring.sender) for action in request.actions)
-        return _Permit(request, held, fee) if acts_alone else None
+        return _Permit(request, held_signers, fee) if acts_alone else None
 
     def _is_signed_for(self, record: Record, old: Transaction) -> bool:
         chain = self._chain()
-        return (
-            (old.chain_id, old.sender.hex(), old.nonce) == (chain.chain_id, record.sender, record.nonce)
-            and old.genesis_hash in (None, chain.genesis_hash)
-            and old.has_valid_signature()
-        )
+        is_for_chain = old.chain_id == chain.chain_id and old.genesis_hash in (None, chain.genesis_hash)
+        is_for_record = old.sender.hex() == record.sender and old.nonce == record.nonce
+        return is_for_chain and is_for_record and old.has_valid_signature()

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from .._batch import Result
 from ..errors import RequestError, SignerError
@@ -27,43 +28,72 @@ class Report:
     def note(self, record: Record, error: Exception, is_blocked: bool) -> None:
         """Keeps the cause with the lowest nonce."""
         if self.blocker is None:
-            self.blocker, self.is_blocked = Blocker(record.signed_nonce, record.id, *describe(error)), is_blocked
+            reason, detail = describe(error)
+            self.blocker = Blocker(record.signed_nonce, record.id, reason, detail)
+            self.is_blocked = is_blocked
+
+
+class _InDoubt(NamedTuple):
+    """A record whose nonce is used, perhaps by one of its older versions."""
+
+    record: Record
+    is_first: bool
 
 
 class Round:
     def __init__(self, context: Context) -> None:
-        self._context, self._report = context, Report()
+        self._context = context
+        self._report = Report()
         self._renewal = Renewal(context)
 
     def run(self, records: Sequence[Record]) -> Report:
-        node, is_first, in_doubt = self._context.node, True, []
-        newest = node.submit_some([record.versions[-1].encoded for record in records])
-        for record, result in zip(records, newest, strict=False):
-            response = response_of(result)
-            responses = [Response.Unsent] * (len(record.versions) - 1) + [response]
-            if self._advance(record, responses, [result], is_first) is Step.AskAll:
-                in_doubt.append((record, is_first))
-            is_first = is_first and response in PAST
-        results = iter(node.submit_all([version.encoded for record, _ in in_doubt for version in record.versions]))
-        for record, is_first in in_doubt:
-            own = [next(results) for _ in record.versions]
-            self._advance(record, list(map(response_of, own)), own, is_first)
+        in_doubt = self._submit_newest_versions(records)
+        self._submit_all_versions(in_doubt)
         return self._report
+
+    def _submit_newest_versions(self, records: Sequence[Record]) -> list[_InDoubt]:
+        results = self._context.node.submit_some([record.versions[-1].encoded for record in records])
+
+        in_doubt = []
+        is_next_nonce = True
+        for record, result in zip(records, results, strict=False):
+            response = response_of(result)
+            unsent = [Response.Unsent] * (len(record.versions) - 1)
+            step = self._advance(record, [*unsent, response], [result], is_next_nonce)
+
+            if step is Step.AskAll:
+                in_doubt.append(_InDoubt(record, is_next_nonce))
+            if response not in PAST:
+                is_next_nonce = False
+        return in_doubt
+
+    def _submit_all_versions(self, in_doubt: Sequence[_InDoubt]) -> None:
+        transactions = [version.encoded for record, _ in in_doubt for version in record.versions]
+        all_results = iter(self._context.node.submit_all(transactions))
+
+        for record, is_first in in_doubt:
+            results = [next(all_results) for _ in record.versions]
+            responses = [response_of(result) for result in results]
+            self._advance(record, responses, results, is_first)
 
     def _advance(
         self, record: Record, responses: Sequence[Response], results: Sequence[Result], is_first: bool
     ) -> Step | Finalized:
         """`results` are those of the newest versions."""
-        step = decide(responses, self._renewal.situation(record, record.versions[-1], responses[-1], is_first))
+        situation = self._renewal.situation(record, record.versions[-1], responses[-1], is_first)
+        step = decide(responses, situation)
+
         changed: Record | None
         try:
             if isinstance(step, Finalized):
-                changed = _finalize(record, step.version, results[step.version - len(responses)])
+                unsent_versions = len(responses) - len(results)
+                changed = _finalize(record, step.version, results[step.version - unsent_versions])
             else:
                 changed = self._take(step, record, results[-1])
         except SignerError as error:
             self._report.note(record, error, is_blocked=True)
             return step
+
         if changed:
             self._report.changes.append(changed)
         elif is_first and step is not Step.AskAll and isinstance(rejection := results[-1], RequestError):
@@ -83,7 +113,8 @@ class Round:
             case Step.Cancel:
                 assert isinstance(result, RequestError)
                 # A repeated call can still allow a higher fee for a payment from a journal.
-                if record.fixed_fee is None and result.reason == "FeeTooLow" and not self._context.calls.waiting_ids():
+                may_raise_fee = record.fixed_fee is None and result.reason == "FeeTooLow"
+                if may_raise_fee and not self._context.calls.waiting_ids():
                     return None
                 return self._renewal.cancel(record, result.reason)
             case Step.FillGap:
@@ -95,9 +126,12 @@ def _finalize(record: Record, version: int, receipt: Result) -> Record:
     assert isinstance(receipt, Receipt)
     if (reason := record.versions[version].cancels) is not None:
         return record.with_outcome(Outcome(reason, f"the payment was canceled at height {receipt.height}"))
+
     detail = "" if receipt.failure is None else f"the payment failed at height {receipt.height}"
     outcome = Outcome(receipt.failure, detail, version, receipt.height, receipt.index, receipt.failed_action)
-    if receipt.failure is None and record.versions[-1].cancels is not None:
+
+    was_canceled_too_late = receipt.failure is None and record.versions[-1].cancels is not None
+    if was_canceled_too_late:
         # A journal does not record this outcome, so a restored chain receives the newest version.
         record = record.with_version(record.versions[version], record.cost)
     return record.with_outcome(outcome)

@@ -32,7 +32,9 @@ class SqlStore(ABC):
         parts = re.split(r"^-- name: (\w+)\n", script, flags=re.MULTILINE)
         self._statements: dict[str, str] = dict(zip(parts[1::2], parts[2::2], strict=True))
         self._lock = threading.Lock()
-        self._is_connected = self._is_closed = self._had_tables = False
+        self._is_connected = False
+        self._is_closed = False
+        self._had_tables = False
 
     def check(self) -> None:
         """Connects, creates the tables if needed, and checks their format."""
@@ -44,6 +46,7 @@ class SqlStore(ABC):
         """Assigns a new store to a chain, and refuses the store of another chain."""
         if not self._query("binding"):
             self._query("bind", chain)
+
         [(_, bound)] = self._query("binding")
         if bound != chain:
             raise StoreError(f"the store belongs to chain {bound}, but the node is on {chain}; use one store per chain")
@@ -103,6 +106,7 @@ class SqlStore(ABC):
         [(has_tables, is_durable)] = self._execute("inspect")
         if is_durable != "1":
             raise StoreError("the database can lose commits in a crash; set synchronous_commit to on")
+
         if has_tables == "0":
             if self._had_tables:
                 raise StoreError("the store's tables have disappeared, so IDs could be paid again; restore them")
@@ -118,18 +122,12 @@ class SqlStore(ABC):
 def _encode(record: Record) -> dict[str, str | None]:
     body: dict[str, Any] = {}
     if record.versions:
-        body["versions"] = [
-            {"transaction": encoded.hex()} if cancels is None else {"transaction": encoded.hex(), "cancels": cancels}
-            for encoded, cancels in record.versions
-        ]
+        body["versions"] = [_encode_version(version) for version in record.versions]
     if record.fixed_fee:
         body["fixedFee"] = True
-    if outcome := record.outcome:
-        body["outcome"] = {} if outcome.reason is None else {"reason": outcome.reason, "detail": outcome.detail}
-        if outcome.version is not None:
-            body["outcome"].update(version=outcome.version, height=str(outcome.height), index=outcome.index)
-        if outcome.failed_action is not None:
-            body["outcome"]["failedAction"] = outcome.failed_action
+    if record.outcome:
+        body["outcome"] = _encode_outcome(record.outcome)
+
     return {
         "id": record.id,
         "account": record.account,
@@ -142,18 +140,51 @@ def _encode(record: Record) -> dict[str, str | None]:
     }
 
 
+def _encode_version(version: Version) -> dict[str, str]:
+    fields = {"transaction": version.encoded.hex()}
+    if version.cancels is not None:
+        fields["cancels"] = version.cancels
+    return fields
+
+
+def _encode_outcome(outcome: Outcome) -> dict[str, Any]:
+    fields: dict[str, Any] = {}
+    if outcome.reason is not None:
+        fields.update(reason=outcome.reason, detail=outcome.detail)
+    if outcome.version is not None:
+        fields.update(version=outcome.version, height=str(outcome.height), index=outcome.index)
+    if outcome.failed_action is not None:
+        fields["failedAction"] = outcome.failed_action
+    return fields
+
+
 def _decode(row: Sequence[Any]) -> Record:
     id, account, sender, nonce, revision, is_open, cost, text = row
     try:
         body = json.loads(text)
-        versions = [Version(bytes.fromhex(v["transaction"]), v.get("cancels")) for v in body.get("versions", ())]
+        versions = tuple(_decode_version(fields) for fields in body.get("versions", ()))
         outcome = _decode_outcome(body["outcome"], len(versions)) if "outcome" in body else None
         if outcome is None and (nonce is None or not versions):
             raise ValueError("it has neither an outcome nor a transaction")
-        state = (None if nonce is None else int(nonce), int(revision), is_open == "1", int(cost))
-        return Record(id, account, sender, *state, tuple(versions), body.get("fixedFee") is True, outcome)
+
+        return Record(
+            id=id,
+            account=account,
+            sender=sender,
+            nonce=None if nonce is None else int(nonce),
+            revision=int(revision),
+            is_open=is_open == "1",
+            cost=int(cost),
+            versions=versions,
+            fixed_fee=body.get("fixedFee") is True,
+            outcome=outcome,
+        )
     except (ValueError, LookupError, TypeError, AttributeError) as error:
         raise StoreError(f"the record of payment {id!r} is damaged ({error!r}); restore it from a backup") from error
+
+
+def _decode_version(fields: Any) -> Version:
+    return Version(bytes.fromhex(fields["transaction"]), fields.get("cancels"))
 
 
 def _decode_outcome(fields: Any, versions: int) -> Outcome:
@@ -161,5 +192,12 @@ def _decode_outcome(fields: Any, versions: int) -> Outcome:
         return Outcome(str(fields["reason"]), fields.get("detail", ""))
     if fields["version"] not in range(versions):
         raise ValueError("its outcome refers to a missing version")
-    receipt = (fields["version"], int(fields["height"]), int(fields["index"]), fields.get("failedAction"))
-    return Outcome(fields.get("reason"), fields.get("detail", ""), *receipt)
+
+    return Outcome(
+        version=fields["version"],
+        height=int(fields["height"]),
+        index=int(fields["index"]),
+        failed_action=fields.get("failedAction"),
+        reason=fields.get("reason"),
+        detail=fields.get("detail", ""),
+    )

@@ -14,6 +14,7 @@ from .store import Conflict, StoreUnavailable
 
 # The driver releases the GIL for each row, and a busy thread then keeps it for 5 ms. So records are read as one row.
 _COLUMNS = "id, account, sender, nonce, revision, open, cost, body"
+_NONCE_COLUMN = 3
 _AS_ONE_ROW = f"WITH found({_COLUMNS}) AS ({{}}) SELECT json_group_array(json_array({_COLUMNS})) FROM found"
 
 _stores: "weakref.WeakSet[SqliteStore]" = weakref.WeakSet()
@@ -25,8 +26,11 @@ class SqliteStore(SqlStore):
     def __init__(self, path: str) -> None:
         if sqlite3.sqlite_version_info < (3, 33):
             raise StoreError(f"a store needs SQLite 3.33 or later, and this Python has {sqlite3.sqlite_version}")
+
         super().__init__("sqlite")
-        self._path, self._pid = path, os.getpid()
+        self._path = path
+        self._pid = os.getpid()
+
         with _stores_lock:
             if any(store._is_connected and store._pid != self._pid for store in _stores):
                 raise StoreError("this process inherited a SQLite connection; create wallets only after the fork")
@@ -51,13 +55,14 @@ class SqliteStore(SqlStore):
         self._connection.close()
 
     def _execute(self, name: str, *parameters: str) -> Rows:
-        statement, named = self._statements[name], {str(i): value for i, value in enumerate(parameters, start=1)}
+        statement = self._statements[name]
+        named = {str(i): value for i, value in enumerate(parameters, start=1)}
         try:
             if name == "create":
                 return self._connection.executescript(statement).fetchall()
             if name in ("get", "open", "from_nonce"):
                 [(rows,)] = self._connection.execute(_AS_ONE_ROW.format(statement), named)
-                return sorted(json.loads(rows), key=lambda row: int(row[3] or 0))
+                return sorted(json.loads(rows), key=lambda row: int(row[_NONCE_COLUMN] or 0))
             return self._connection.execute(statement, named).fetchall()
         except sqlite3.IntegrityError as error:
             raise Conflict from error

@@ -59,7 +59,9 @@ class Storage:
         # The journal's unfinished payments that no call has asked for, as an ordered set.
         self.unclaimed: dict[str, None] = {}
         self._trust_node = trust_node
-        self._lock, self._is_prepared = threading.Lock(), False
+        self._lock = threading.Lock()
+        self._is_prepared = False
+
         with ExitStack() as resources:
             if location is not None:
                 self.history = None if journal is None else History(_load_for_import(journal), keyring)
@@ -80,24 +82,36 @@ class Storage:
         with self._lock:
             if self._is_prepared:
                 return
-            chain, unfinished = node.recent_chain(), []
+
+            chain = node.recent_chain()
+            unfinished = []
             if self.history:
                 self.history.check_chain(chain)
                 unfinished = self.history.unfinished(node)
+
             if isinstance(self.store, SqlStore):
                 self.store.bind(f"{chain.chain_id}/{chain.genesis_hash}")
-                by_id = self.history.records if self.history else {}
-                records = list((by_id | {record.id: record for record in unfinished}).values())
-                for start in range(0, len(records), GROUP_MAX):
-                    self._import(records[start : start + GROUP_MAX])
+                self._import_history(unfinished)
             else:
                 self.store.update(unfinished)
+
             self.unclaimed = dict.fromkeys(record.id for record in unfinished)
-            self.history, self._is_prepared = None, True
+            self.history = None
+            self._is_prepared = True
+
+    def _import_history(self, unfinished: Sequence[Record]) -> None:
+        """Imports the journal's payments. The `unfinished` records replace the parked ones with their IDs."""
+        by_id = dict(self.history.records) if self.history else {}
+        by_id.update({record.id: record for record in unfinished})
+
+        records = list(by_id.values())
+        for start in range(0, len(records), GROUP_MAX):
+            self._import(records[start : start + GROUP_MAX])
 
     def _journal_store(self, journal: Journal, keyring: Keyring) -> Store:
         entries = load(journal)
         self.history = History(entries, keyring)
+
         # A subclass can override `append`.
         if type(journal) is FileJournal:
             return FileJournalStore(journal, self.history.records.values())
@@ -109,6 +123,7 @@ class Storage:
             for stored in self.store.get(records[0].account, list(missing)):
                 if not self._is_imported(missing.pop(stored.id), stored):
                     raise JournalError(f"the store has another payment with the journal's ID {stored.id!r}; {_REMEDY}")
+
             # Another process may be importing the same journal.
             with suppress(Conflict):
                 self.store.insert(list(missing.values()))

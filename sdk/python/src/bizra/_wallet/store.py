@@ -83,7 +83,9 @@ class MemoryStore:
         with self._lock:
             records = self._range(sender, nonce, len(self._records))
         next_nonce = records[-1].signed_nonce + 1 if records else nonce
-        return Position(next_nonce, sum(record.cost for record in records), any(record.is_open for record in records))
+        cost = sum(record.cost for record in records)
+        has_open = any(record.is_open for record in records)
+        return Position(next_nonce, cost, has_open)
 
     def insert(self, records: Sequence[Record]) -> None:
         with self._lock:
@@ -94,7 +96,7 @@ class MemoryStore:
     def update(self, records: Sequence[Record]) -> None:
         with self._lock:
             current = [record for record in records if record.revision == self._records[record.id].revision]
-            if any(record.nonce != self._records[record.id].nonce and self._is_taken(record) for record in current):
+            if any(self._moves_to_taken_nonce(record) for record in current):
                 raise Conflict
             self._write([record._replace(revision=record.revision + 1) for record in current])
 
@@ -110,6 +112,9 @@ class MemoryStore:
         following = [] if record.nonce is None else self._range(record.sender, record.nonce, 1)
         return bool(following) and following[0].nonce == record.nonce
 
+    def _moves_to_taken_nonce(self, record: Record) -> bool:
+        return record.nonce != self._records[record.id].nonce and self._is_taken(record)
+
     def _write(self, records: Sequence[Record]) -> None:
         for record in records:
             self._put(record)
@@ -121,6 +126,7 @@ class MemoryStore:
             if old is not None:
                 del nonces[bisect_left(nonces, (old.signed_nonce, old.id))]
             insort(nonces, (record.nonce, record.id))
+
         self._records[record.id] = record
         if record.is_open:
             self._open[record.id] = record
