@@ -7,6 +7,7 @@ const callbacks = new WeakMap<AbortSignal, Set<() => void>>();
 export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
   if (signal?.aborted) callback();
   if (!signal || signal.aborted) return () => undefined;
+
   const waiting = callbacks.get(signal) ?? new Set();
   if (!callbacks.has(signal)) {
     callbacks.set(signal, waiting);

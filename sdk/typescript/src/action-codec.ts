@@ -88,6 +88,7 @@ export function inAction<T>(index: number, run: () => T): T {
 export function writeAction(action: Action<Address | string>, partyIndex: number): Uint8Array {
   const layout = KINDS.find(([kind]) => kind === action.kind);
   if (!layout) throw new FormatError(`"kind" must be one of ${KINDS.map(([kind]) => kind).join(', ')}`);
+
   const [, ...names] = layout;
   const source = new Fields(action).only('kind', 'party', ...names);
   const body = names.map((name) => CODECS[name].write(source, name));
@@ -98,6 +99,7 @@ export function writeAction(action: Action<Address | string>, partyIndex: number
 export function readAction(reader: Reader, kindNumber: number, party: Address): Action {
   const layout = KINDS[kindNumber - FIRST_KIND];
   if (!layout) throw new DecodeError('UnknownKind', `kind ${kindNumber} is not supported`);
+
   const [kind, ...names] = layout;
   const action = { kind, party, ...recordOf(names, (name) => CODECS[name].read(reader)) } as Action;
   if (action.kind === 'SetKeys') {
@@ -118,6 +120,7 @@ export function readKeys(reader: Reader, count: number): Address[] {
     checkRule(key[0] === ED25519, 'the signature scheme of every key must be 1 (Ed25519)');
     return new Address(key.subarray(1));
   });
+
   const ascends = keys.every(({ hex }, index) => hex > (keys[index - 1]?.hex ?? ''));
   checkRule(ascends, 'keys must be distinct and in ascending order');
   checkRule(!keys.some(({ bytes }) => isSmallOrder(bytes)), 'a key must not be of small order; anyone can sign for it');
@@ -148,22 +151,36 @@ function checkCode(code: string): string {
 
 function writeDefinition(definition: Fields): Uint8Array {
   const { decimals, cap } = definition.only('code', 'decimals', 'cap', 'powers', 'roles').values;
-  const [powers, roles] = [definition.object('powers').only(...POWERS), definition.object('roles').only(...ROLES)];
+  const powers = definition.object('powers').only(...POWERS);
+  const roles = definition.object('roles').only(...ROLES);
   return concat(
     utf8(checkCode(definition.string('code')).padEnd(12, '\0')),
     uint(checkInteger(decimals, 'decimals', DECIMALS_MAX), 1),
     uint(checkU64(cap, 'cap'), 8),
-    uint(POWERS.reduce((bits, power, bit) => bits | (Number(powers.has(power) && powers.boolean(power)) << bit), 0), 1),
+    uint(powerBits(powers), 1),
     ...ROLES.map((role) => address.write(roles, role)),
   );
 }
 
+function powerBits(powers: Fields): number {
+  let bits = 0;
+  for (const [bit, power] of POWERS.entries()) {
+    if (powers.has(power) && powers.boolean(power)) bits |= 1 << bit;
+  }
+  return bits;
+}
+
 function readDefinition(outer: Reader): AssetDefinition {
   const reader = new Reader(outer.take(DEFINITION_BYTES));
-  const [code, decimals, cap, bits] = [checkCode(reader.padded(12)), reader.uint(1), reader.u64(), reader.uint(1)];
+  const code = checkCode(reader.padded(12));
+  const decimals = reader.uint(1);
+  const cap = reader.u64();
+  const bits = reader.uint(1);
+
   checkRule(decimals <= DECIMALS_MAX, `an asset can have at most ${DECIMALS_MAX} decimals`);
   checkRule(cap >= 1n && cap <= SUPPLY_MAX, 'the cap must be from 1 to 2^63 - 1 base units');
   checkRule(bits < 16, 'only the lowest four bits of the powers may be set');
+
   const powers = recordOf(POWERS, (_, bit) => Boolean((bits >> bit) & 1));
   return { code, decimals, cap, powers, roles: recordOf(ROLES, () => address.read(reader)) };
 }

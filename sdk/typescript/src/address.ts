@@ -21,8 +21,10 @@ export class Address {
   static parse(address: Address | string): Address {
     if (address instanceof Address) return address;
     if (typeof address !== 'string') throw new FormatError('an address must be a string or an Address');
+
     const text = address.trim();
     if (/^(0x)?[0-9a-f]{64}$/i.test(text)) return new Address(fromHex(text.slice(-64)));
+
     if (!/^bizra1[0-9a-z]*$/i.test(text)) {
       throw new FormatError(`an address is "${PREFIX}1" followed by letters and digits, or 64 hex digits`);
     }
@@ -32,6 +34,7 @@ export class Address {
     if (text !== text.toLowerCase() && text !== text.toUpperCase()) {
       throw new FormatError('a Bech32m address must not mix uppercase and lowercase');
     }
+
     const decoded = bech32m.decodeUnsafe(text);
     if (decoded?.prefix !== PREFIX) throw new FormatError('the address has a wrong checksum; check it for typos');
     const bytes = bech32m.fromWordsUnsafe(decoded.words);

@@ -11,10 +11,12 @@ export function parseAmount(text: string, decimals: number): bigint {
   checkInteger(decimals, 'decimals', DECIMALS_MAX);
   const match = typeof text === 'string' && /^(\d+)(?:\.(\d+))?$/.exec(text.trim());
   if (!match) throw new FormatError('an amount must be a string of digits with an optional point, such as "12.50"');
+
   const [, whole = '', fraction = ''] = match;
   if (/[^0]/.test(fraction.slice(decimals))) {
     throw new FormatError(`the amount has more than the asset's ${decimals} decimal places`);
   }
+
   const amount = BigInt(whole + fraction.slice(0, decimals).padEnd(decimals, '0'));
   if (amount > AMOUNT_MAX) throw new FormatError(`an amount can be at most ${formatAmount(AMOUNT_MAX, decimals)}`);
   return amount;

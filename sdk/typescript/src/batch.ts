@@ -13,6 +13,9 @@ const TRANSACTIONS_MAX = 1_024;
 const BODY_MAX_BYTES = 2 ** 20;
 /** The time after which a server without the batch route may have been upgraded. */
 const PROBE_INTERVAL_MS = 60_000;
+/** With these, a node or a gateway states that it lacks the batch route, or does not accept a body of this size. */
+const NO_BATCH_ROUTE_STATUSES = [404, 405, 413];
+const REJECTION_STATUSES = [400, 409, 410, 413];
 
 export interface BatchOptions extends RequestOptions {
   /** How long the node waits for receipts, at most 30,000. The default is 0. */
@@ -27,9 +30,15 @@ export type BatchResult =
 
 /** Returns how many of these transactions, from the first, fit into one request. */
 export function countFitting(transactions: readonly Uint8Array[]): number {
+  // The first transaction has no comma.
   let bodyBytes = '{"transactions":[]}'.length - 1;
-  const excess = transactions.findIndex(({ length }) => (bodyBytes += 2 * length + 3) > BODY_MAX_BYTES);
-  return Math.min(excess < 0 ? transactions.length : excess, TRANSACTIONS_MAX);
+  let count = 0;
+  for (const { length } of transactions) {
+    bodyBytes += 2 * length + '"",'.length;
+    if (bodyBytes > BODY_MAX_BYTES || count === TRANSACTIONS_MAX) break;
+    count++;
+  }
+  return count;
 }
 
 export class Batches {
@@ -46,23 +55,35 @@ export class Batches {
     if (countFitting(transactions) < transactions.length) {
       throw new FormatError(`a batch has at most ${TRANSACTIONS_MAX} transactions and 1 MiB of hex; split this one`);
     }
+
     if (performance.now() >= this.#probeAt) {
       try {
-        const request = { body: { transactions: transactions.map(toHex) }, waitMs, signal };
-        const response = await this.http.json(`/v1/transactions/batch?waitMilliseconds=${waitMs}`, request);
-        const results = response.array('results');
-        if (results.length !== transactions.length) throw new FormatError('the node did not answer each transaction');
-        return transactions.map((bytes, index) => readResult(new Fields(results[index]), transactionId(bytes)));
+        return await this.#submitTogether(transactions, waitMs, signal);
       } catch (error) {
-        if (!(error instanceof ApiError && [404, 405, 413].includes(error.status))) throw error;
+        const lacksRoute = error instanceof ApiError && NO_BATCH_ROUTE_STATUSES.includes(error.status);
+        if (!lacksRoute) throw error;
         this.#probeAt = performance.now() + PROBE_INTERVAL_MS;
       }
     }
+
     return mapConcurrently(transactions, async (bytes) => {
       const result = await this.#submitOne(bytes, waitMs, signal);
       if (result.status === 'Pending') waitMs = 0;
       return result;
     });
+  }
+
+  async #submitTogether(
+    transactions: readonly Uint8Array[],
+    waitMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<BatchResult[]> {
+    const request = { body: { transactions: transactions.map(toHex) }, waitMs, signal };
+    const response = await this.http.json(`/v1/transactions/batch?waitMilliseconds=${waitMs}`, request);
+
+    const results = response.array('results');
+    if (results.length !== transactions.length) throw new FormatError('the node did not answer each transaction');
+    return transactions.map((bytes, index) => readResult(new Fields(results[index]), transactionId(bytes)));
   }
 
   async #submitOne(bytes: Uint8Array, waitMs: number, signal: AbortSignal | undefined): Promise<BatchResult> {
@@ -78,6 +99,7 @@ export class Batches {
       if (reason !== 'Unauthorized') return result;
       waitMs = 0;
     }
+
     try {
       const path = `/v1/transactions/${id}?waitMilliseconds=${waitMs}`;
       return readReceipt(await this.http.json(path, { waitMs, signal }), id);
@@ -91,7 +113,7 @@ export class Batches {
 /** Tells a node's statement about a transaction from the failure of a request, such as a gateway's `Unauthorized`. */
 function isRejection(error: unknown): error is ApiError {
   if (!(error instanceof ApiError) || error.reason.startsWith('Http')) return false;
-  return [400, 409, 410, 413].includes(error.status) || error.reason === 'Busy';
+  return REJECTION_STATUSES.includes(error.status) || error.reason === 'Busy';
 }
 
 function readResult(body: Fields, id: string): BatchResult {

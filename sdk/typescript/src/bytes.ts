@@ -46,7 +46,9 @@ export class Reader {
 
   take(size: number): Uint8Array {
     if (this.offset + size > this.bytes.length) throw new DecodeError('Truncated', 'the bytes end too early');
-    return this.bytes.subarray(this.offset, (this.offset += size));
+    const start = this.offset;
+    this.offset += size;
+    return this.since(start);
   }
 
   /** Reads an integer of at most four bytes. */

@@ -8,7 +8,8 @@ export function cached<K, V>(compute: (key: K) => V): (key: K) => V {
     let value = values.get(key);
     if (value === undefined) {
       if (values.size >= ENTRIES_MAX) values.clear();
-      values.set(key, (value = compute(key)));
+      value = compute(key);
+      values.set(key, value);
     }
     return value;
   };

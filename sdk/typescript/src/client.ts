@@ -89,7 +89,8 @@ export class Client {
 
   /** Yields all issued assets whose number is above `after`, in order. */
   async *assets({ after = 0, signal }: RequestOptions & { after?: number } = {}): AsyncGenerator<Asset, void> {
-    for (let last: number | undefined = checkAsset(after); last !== undefined; ) {
+    let last: number | undefined = checkAsset(after);
+    while (last !== undefined) {
       const body: Fields = await this.#read(`/v1/assets?after=${last}`, { signal });
       const page = body.array('assets').map((asset) => readAsset(new Fields(asset), body.u64('height')));
       yield* page;
@@ -195,12 +196,15 @@ export class Client {
   async exportReceipt(id: string, { signal }: RequestOptions = {}): Promise<string> {
     const receipt = await this.receipt(id, { waitMs: RECEIPT_WAIT_MS, signal });
     if (!receipt?.transaction) throw new ApiError(404, 'NotFound', `the node does not store transaction ${id}`);
+
     const isEarly = (error: unknown) => hasReason(error, 'FutureHeight', 'NotFound');
     const poll = (path: string) => retry(() => this.#read(path, { signal }), isEarly, signal);
     const proof = await poll(`/v1/transactions/${receipt.id}/proof`);
     const headers = (await poll(`/v1/checkpoints/${proof.u64('checkpoint')}/headers`)).bytes('headers');
+
     const { vote, signatures } = decodeHeaders(headers).certificate;
     const members = (await this.#read(`/v1/validator-sets/${vote.epoch}`, { signal })).array('members');
+
     return JSON.stringify({
       version: 1,
       genesisHash: (await this.chain({ signal })).genesisHash,

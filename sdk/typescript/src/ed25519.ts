@@ -70,14 +70,18 @@ function coordinates(publicKey: Uint8Array): { ySquared: bigint; u: bigint; v: b
 /** Computes the Jacobi symbol modulo `P`. It does not run in constant time, so the value must be public. */
 function isSquare(value: bigint): boolean {
   let isPositive = true;
-  for (let top = value, bottom = P, bottomBits = Number(P & 7n); top !== 0n; ) {
+  let top = value;
+  let bottom = P;
+  let bottomBits = Number(P & 7n);
+  while (top !== 0n) {
     const topBits = Number(top & 7n);
     if (topBits % 2 === 0) {
       if (bottomBits === 3 || bottomBits === 5) isPositive = !isPositive;
       top >>= 1n;
     } else {
       if (topBits % 4 === 3 && bottomBits % 4 === 3) isPositive = !isPositive;
-      [top, bottom, bottomBits] = [bottom % top, top, topBits];
+      [top, bottom] = [bottom % top, top];
+      bottomBits = topBits;
     }
   }
   return isPositive;

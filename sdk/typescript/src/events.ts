@@ -68,14 +68,11 @@ export async function* followEvents(http: Http, options: EventOptions): AsyncGen
 
 /** Yields each event, and each new cursor that has no event. */
 async function* updates(http: Http, options: EventOptions): AsyncGenerator<LedgerEvent | string, void> {
-  const { from, types = [], accounts = [], assets = [], follow = true, signal } = options;
-  const query = new URLSearchParams({ follow: String(follow) });
-  if (from !== undefined) query.set('from', from);
-  if (types.length > 0) query.set('types', types.join(','));
-  if (accounts.length > 0) query.set('accounts', accounts.map((account) => Address.parse(account).hex).join(','));
-  if (assets.length > 0) query.set('assets', assets.map(checkAsset).join(','));
+  const { follow = true, signal } = options;
+  const query = queryOf(options);
   let last = options.after;
   if (last !== undefined) parseCursor(last);
+
   // A wrong URL or position must fail, so only a stream that has connected once is retried without limit.
   let canRetry = readBudget();
   let backoff = new Backoff();
@@ -86,11 +83,10 @@ async function* updates(http: Http, options: EventOptions): AsyncGenerator<Ledge
         signal?.throwIfAborted();
         canRetry = () => true;
         if (event === 'error') throw streamError(Fields.parse(data ?? ''));
-        if (id === undefined || id === last) continue;
-        const distance = last === undefined ? 1n : parseCursor(id).order - parseCursor(last).order;
-        // A stream opens with the full cursor of the position that it resumes after.
-        if (distance < 0n || (distance === 0n && data !== undefined)) continue;
-        [last, backoff] = [id, new Backoff()];
+        if (id === undefined || !isNew(id, data !== undefined, last)) continue;
+
+        last = id;
+        backoff = new Backoff();
         yield data === undefined ? id : readEvent(id, Fields.parse(data));
       }
       if (!follow) return;
@@ -98,12 +94,31 @@ async function* updates(http: Http, options: EventOptions): AsyncGenerator<Ledge
       // `FutureHeight` comes from a node that is behind the one that served the last event.
       const isBehind = hasReason(error, 'FutureHeight');
       // A position may be mistyped, but a cursor comes from a node that had its block.
-      const waits = follow && isBehind && last !== undefined && last !== parseCursor(last).position;
-      if (!waits && !((isTransient(error) || isBehind) && canRetry())) throw error;
+      const awaitsNode = follow && isBehind && last !== undefined && last !== parseCursor(last).position;
+      const mayRecover = isTransient(error) || isBehind;
+      if (!awaitsNode && !(mayRecover && canRetry())) throw error;
       failure = error;
     }
     await backoff.pause(failure, signal);
   }
+}
+
+function queryOf({ from, types = [], accounts = [], assets = [], follow = true }: EventOptions): URLSearchParams {
+  const query = new URLSearchParams({ follow: String(follow) });
+  if (from !== undefined) query.set('from', from);
+  if (types.length > 0) query.set('types', types.join(','));
+  if (accounts.length > 0) query.set('accounts', accounts.map((account) => Address.parse(account).hex).join(','));
+  if (assets.length > 0) query.set('assets', assets.map(checkAsset).join(','));
+  return query;
+}
+
+function isNew(cursor: string, hasEvent: boolean, last: string | undefined): boolean {
+  if (last === undefined) return true;
+  if (cursor === last) return false;
+
+  const distance = parseCursor(cursor).order - parseCursor(last).order;
+  // A stream opens with the full cursor of the position that it resumes after.
+  return distance > 0n || (distance === 0n && !hasEvent);
 }
 
 /** Requests cursors, or positions from an older node. Each connection can reach a different version. */
@@ -117,7 +132,9 @@ async function* connect(
   try {
     yield* readMessages(http, `${path}&cursors=true`, last, signal);
   } catch (error) {
-    if (!(error instanceof ApiError && error.status === 400 && error.message.includes('unknown field'))) throw error;
+    const isOlderNode = error instanceof ApiError && error.status === 400 && error.message.includes('unknown field');
+    if (!isOlderNode) throw error;
+
     if (query.has('accounts') || query.has('assets')) {
       const detail = 'this node cannot filter by account or asset; upgrade it, or remove the filter';
       throw new ApiError(400, 'UnsupportedFilter', detail);

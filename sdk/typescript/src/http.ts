@@ -4,7 +4,10 @@ import { abortable, onAbort } from './abort.js';
 import { ApiError, ConnectionError, FormatError, HistoryChanged, messageOf } from './errors.js';
 import { Fields } from './json.js';
 
+const DEFAULT_TIMEOUT_MS = 10_000;
 const RETRY_AFTER_MAX_MS = 3_600_000;
+/** A client spreads its requests as if this many shared the rate limit. */
+const SHARERS = 4;
 
 export interface ClientOptions {
   /** The gateway's bearer token. A function is called before every request, so it should cache its token. */
@@ -59,7 +62,7 @@ export class Http {
   constructor(url: string, options: ClientOptions) {
     if (!/^https?:\/\/[^/]/i.test(url)) throw new FormatError('the URL must start with http:// or https://');
     this.url = url.replace(/\/+$/, '');
-    this.timeoutMs = options.timeoutMs ?? 10_000;
+    this.timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
     this.#token = options.token;
   }
 
@@ -68,6 +71,7 @@ export class Http {
     const { body, signal, waitMs = 0 } = options;
     const headers = { 'content-type': 'application/json' };
     const init = body && { method: 'POST', headers, body: JSON.stringify(body) };
+
     const exchange = new Exchange(this.url + path, signal);
     try {
       const read = async () => Fields.parse(await (await this.send(exchange, init)).text());
@@ -84,6 +88,7 @@ export class Http {
     // The error of `Headers` would quote the token.
     if (token && !/^[ -~]+$/.test(token)) throw new ApiError(401, 'InvalidToken', 'a token must be printable ASCII');
     if (token) headers.set('authorization', `Bearer ${token}`);
+
     const response = await fetch(exchange.url, { ...init, headers, signal: exchange.signal });
     this.intervalMs = intervalMs(response.headers);
     if (response.ok) return response;
@@ -102,11 +107,14 @@ function problem(status: number, text: string, retryAfter: number): ApiError {
   }
 }
 
-/** Once half of a rate limit is used, spreads the rest over its window, with room for four clients. */
+/** Once half of a rate limit is used, spreads the rest over its window, with room for other clients. */
 function intervalMs(headers: Headers): number {
   const read = (name: string) => Number(/^\d+/.exec(headers.get(`x-ratelimit-${name}`) ?? '')?.[0]);
-  const ms = (4_000 * read('reset')) / (read('remaining') + 4);
-  return read('remaining') < read('limit') / 2 && ms > 0 ? Math.min(ms, RETRY_AFTER_MAX_MS) : 0;
+  const remaining = read('remaining');
+  const isHalfUsed = remaining < read('limit') / 2;
+
+  const ms = (SHARERS * 1000 * read('reset')) / (remaining + SHARERS);
+  return isHalfUsed && ms > 0 ? Math.min(ms, RETRY_AFTER_MAX_MS) : 0;
 }
 
 function retryAfterMs(header: string): number {

@@ -9,19 +9,24 @@ const MARKER = '\0bigint';
 
 /** Like `JSON.parse`, but an integer above 2^53 - 1 becomes a bigint. Node.js 20 gives revivers no source text. */
 export function parseJson(text: string): unknown {
-  const mark = (token: string) =>
-    /^[1-9]\d*$/.test(token) && !Number.isSafeInteger(Number(token)) ? JSON.stringify({ [MARKER]: token }) : token;
-  const revive = (_key: string, value: unknown) =>
-    isObject(value) && typeof value[MARKER] === 'string' ? BigInt(value[MARKER]) : value;
   try {
     // The first pass also keeps the regular expression away from unterminated strings, on which it is quadratic.
     const rounded: unknown = JSON.parse(text);
     if (!LONG_NUMBER.test(text)) return rounded;
-    const marked = text.replace(STRING_OR_NUMBER, mark);
-    return marked === text ? rounded : JSON.parse(marked, revive);
+    const marked = text.replace(STRING_OR_NUMBER, markLargeInteger);
+    return marked === text ? rounded : JSON.parse(marked, reviveLargeInteger);
   } catch (error) {
     throw new FormatError(`invalid JSON: ${messageOf(error)}`);
   }
+}
+
+function markLargeInteger(token: string): string {
+  const isLargeInteger = /^[1-9]\d*$/.test(token) && !Number.isSafeInteger(Number(token));
+  return isLargeInteger ? JSON.stringify({ [MARKER]: token }) : token;
+}
+
+function reviveLargeInteger(_key: string, value: unknown): unknown {
+  return isObject(value) && typeof value[MARKER] === 'string' ? BigInt(value[MARKER]) : value;
 }
 
 function isObject(value: unknown): value is Record<string, unknown> {

@@ -14,10 +14,13 @@ export interface Pages {
 /** Reads the first page. `read` adds its argument to the query. */
 export async function readPages(read: (query: string) => Promise<Fields>): Promise<Pages> {
   const first = await read(`limit=${PAGE_ROWS}`);
+
   async function* rows<T>(field: string, convert: (row: Fields) => T): AsyncGenerator<T, void> {
-    for (let page = first; ; ) {
+    let page = first;
+    for (;;) {
       for (const row of page.array(field)) yield convert(new Fields({ ...page.values, ...new Fields(row).values }));
       if (!page.has('next')) return;
+
       const after = page.string('next');
       page = await read(`limit=${PAGE_ROWS}&after=${encodeURIComponent(after)}`);
       if (gaps(page).some((gap) => !gaps(first).includes(gap))) {
@@ -26,6 +29,7 @@ export async function readPages(read: (query: string) => Promise<Fields>): Promi
       if (page.values.next === after) throw new FormatError('the cursor of the response does not advance');
     }
   }
+
   return { first, rows: (field, convert) => ({ [Symbol.asyncIterator]: () => rows(field, convert) }) };
 }
 

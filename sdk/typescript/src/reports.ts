@@ -97,20 +97,23 @@ export function formatWithUnit(amount: bigint, { code, decimals }: Pick<Unit, 'c
 }
 
 export function periodQuery({ from, to }: Period): string {
-  const boundary = (side: string, value: Period['from']) => {
-    if (value === undefined) return '';
-    if (!(value instanceof Date)) return `&${side}Height=${checkU64(value, `"${side}", unless it is a Date,`)}`;
-    if (Number.isNaN(value.getTime())) throw new FormatError(`"${side}" is an invalid Date`);
-    return `&${side}TimeMilliseconds=${Math.max(0, value.getTime())}`;
-  };
-  return boundary('from', from) + boundary('to', to);
+  return boundaryQuery('from', from) + boundaryQuery('to', to);
+}
+
+function boundaryQuery(side: string, value: Period['from']): string {
+  if (value === undefined) return '';
+  if (!(value instanceof Date)) return `&${side}Height=${checkU64(value, `"${side}", unless it is a Date,`)}`;
+  if (Number.isNaN(value.getTime())) throw new FormatError(`"${side}" is an invalid Date`);
+  return `&${side}TimeMilliseconds=${Math.max(0, value.getTime())}`;
 }
 
 export function readStatement(pages: Pages): Statement {
   const body = pages.first;
-  const [fromHeight, toHeight] = ['fromHeight', 'toHeight'].map((end) => (body.has(end) ? body.u64(end) : undefined));
-  const balanceOf = (name: string) => (body.has(name) ? body.decimal(name) : undefined);
-  const [openingBalance, closingBalance] = ['openingBalance', 'closingBalance'].map(balanceOf);
+  const fromHeight = body.has('fromHeight') ? body.u64('fromHeight') : undefined;
+  const toHeight = body.has('toHeight') ? body.u64('toHeight') : undefined;
+  const openingBalance = body.has('openingBalance') ? body.decimal('openingBalance') : undefined;
+  const closingBalance = body.has('closingBalance') ? body.decimal('closingBalance') : undefined;
+
   async function* reconciled(): AsyncGenerator<Movement, void> {
     const message = 'the movements do not add up; request the statement again, or rebuild the read model';
     let balance = openingBalance;
@@ -121,6 +124,7 @@ export function readStatement(pages: Pages): Statement {
     }
     if (balance !== closingBalance) throw new FormatError(message);
   }
+
   const summary = { unit: readUnit(body), fromHeight, toHeight, openingBalance, closingBalance };
   return { ...summary, ...readCoverage(body), movements: { [Symbol.asyncIterator]: reconciled } };
 }

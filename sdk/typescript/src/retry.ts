@@ -6,9 +6,11 @@ import { ApiError, BizraError, ConnectionError, StoreError } from './errors.js';
 const READ_RETRY_MS = 10_000;
 const PAUSE_MIN_MS = 50;
 const PAUSE_MAX_MS = 2_000;
+/** Besides all server errors: a timeout, a node that is behind, and a rate limit. */
+const TRANSIENT_STATUSES = [408, 412, 429];
 
 export function isTransient(error: unknown): boolean {
-  if (error instanceof ApiError) return error.status >= 500 || [408, 412, 429].includes(error.status);
+  if (error instanceof ApiError) return error.status >= 500 || TRANSIENT_STATUSES.includes(error.status);
   return error instanceof ConnectionError;
 }
 
@@ -63,5 +65,9 @@ export function retryRead<T>(attempt: () => Promise<T>, signal?: AbortSignal): P
 /** Returns a function that is true until ten seconds after its first call, which is a read's first failure. */
 export function readBudget(): () => boolean {
   let end: number | undefined;
-  return () => performance.now() < (end ??= performance.now() + READ_RETRY_MS);
+  return () => {
+    const now = performance.now();
+    end ??= now + READ_RETRY_MS;
+    return now < end;
+  };
 }

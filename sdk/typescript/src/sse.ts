@@ -26,7 +26,9 @@ export async function* readMessages(
     if (!body || !headers.get('content-type')?.startsWith('text/event-stream')) {
       throw new ConnectionError(`the response from ${exchange.url} is not an event stream`);
     }
-    const [reader, decoder] = [body.getReader(), new TextDecoder()];
+
+    const reader = body.getReader();
+    const decoder = new TextDecoder();
     let rest = '';
     for (;;) {
       // The deadline does not run while the consumer handles an event.

@@ -10,12 +10,15 @@ const YIELD_INTERVAL_MS = 20;
 /** Maps `CONCURRENCY` items at a time, in order. */
 export async function mapConcurrently<T, R>(items: readonly T[], task: (item: T) => Promise<R>): Promise<R[]> {
   const results: R[] = [];
-  for (let yieldedAt = performance.now(); results.length < items.length; ) {
+  let yieldedAt = performance.now();
+  while (results.length < items.length) {
     if (performance.now() - yieldedAt > YIELD_INTERVAL_MS) {
       await sleep(0);
       yieldedAt = performance.now();
     }
-    results.push(...(await Promise.all(items.slice(results.length, results.length + CONCURRENCY).map(task))));
+
+    const group = items.slice(results.length, results.length + CONCURRENCY);
+    results.push(...(await Promise.all(group.map(task))));
   }
   return results;
 }

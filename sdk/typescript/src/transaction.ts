@@ -18,10 +18,17 @@ const FORMAT_1_MAX_BYTES = 708;
 const FORMAT_2_MAX_BYTES = 2_000;
 const SIGNATURE_BYTES = 64;
 const MEMO_MAX_BYTES = 512;
+const SIGNERS_MAX = 16;
+/** The sender is one of the parties. */
+const PARTIES_MAX = 4;
+const ACTIONS_MAX = 16;
 /** Set in the first byte of a policy vote that includes a capacity. */
 const HAS_CAPACITY = 0x80;
+const CAPACITY_BYTES = 17;
+const TRANSFER_KIND = 1;
+const FIRST_OTHER_KIND = 2;
 
-/** The name and body size of each kind, from kind 2. The body of `RegisterValidator` starts with its length. */
+/** The name and body size of each kind, from `FIRST_OTHER_KIND`. A body without a size starts with its length. */
 const OTHER_KINDS = [
   ['ReserveStake', 8],
   ['ReleaseStake', 8],
@@ -110,7 +117,7 @@ export function memoText(memo: Uint8Array | undefined): string | undefined {
 
 /** Returns the message that the sender of a transfer signs. */
 export function transferMessage(sender: Address | string, fields: TransferFields): Uint8Array {
-  const header = writeHeader([1, 1], sender, fields);
+  const header = writeHeader(1, TRANSFER_KIND, sender, fields);
   const amount = uint(checkU64(fields.amount, 'amount'), 8);
   return concat(FORMAT_1_PREFIX, header, Address.parse(fields.recipient).bytes, amount, writeMemo(fields.memo));
 }
@@ -130,12 +137,14 @@ export function prepareAtomic(fields: AtomicFields): UnsignedTransaction {
 export function atomicMessage(fields: AtomicFields): Uint8Array {
   const { sender, actions, genesisHash } = fields;
   if (!/^[0-9a-f]{64}$/i.test(genesisHash)) throw new FormatError('genesisHash must be 64 hex digits');
-  const [signers, parties] = [distinct(fields.signers), partiesOf(sender, actions)];
+  const signers = distinct(fields.signers);
+  const parties = partiesOf(sender, actions);
   checkCounts(signers.length, parties.length, actions.length);
+
   const indexOf = (party: Address | string) => parties.findIndex((other) => other.equals(party));
   return concat(
     FORMAT_2_PREFIX,
-    writeHeader([2, signers.length], sender, fields),
+    writeHeader(2, signers.length, sender, fields),
     fromHex(genesisHash),
     uint(parties.length - 1, 1),
     ...parties.slice(1).map(({ bytes }) => bytes),
@@ -202,10 +211,11 @@ export function hasValidSignature({ signers, bytes }: Transaction): boolean {
   return signers.every((key) => verifySignature(key.bytes, message, reader.take(SIGNATURE_BYTES)));
 }
 
-function writeHeader(start: [number, number], sender: Address | string, terms: Terms): Uint8Array {
+function writeHeader(format: 1 | 2, kindOrSigners: number, sender: Address | string, terms: Terms): Uint8Array {
   checkTerms(terms.chainId, terms.expiryHeight);
   const numbers = (['nonce', 'fee', 'expiryHeight'] as const).map((name) => uint(checkU64(terms[name], name), 8));
-  return concat(Uint8Array.from(start), utf8(terms.chainId.padEnd(32, '\0')), Address.parse(sender).bytes, ...numbers);
+  const chainId = utf8(terms.chainId.padEnd(32, '\0'));
+  return concat(Uint8Array.of(format, kindOrSigners), chainId, Address.parse(sender).bytes, ...numbers);
 }
 
 function writeMemo(memo: Memo | undefined): Uint8Array {
@@ -227,13 +237,18 @@ function decode(bytes: Uint8Array): Envelope & Body {
     throw new DecodeError('TooLarge', `the signed transaction has ${bytes.length} bytes; at most ${limit} are allowed`);
   }
   if (version !== 1 && !isFormat2) throw new DecodeError('UnknownVersion', `format ${version} is not supported`);
-  const [kindOrSigners, chainId, sender] = [reader.uint(1), reader.padded(32), new Address(reader.take(32))];
+
+  const kindOrSigners = reader.uint(1);
+  const chainId = reader.padded(32);
+  const sender = new Address(reader.take(32));
   const terms = { chainId, nonce: reader.u64(), fee: reader.u64(), expiryHeight: reader.u64() };
+
   const genesisHash = isFormat2 ? toHex(reader.take(32)) : undefined;
   const body = isFormat2 ? readActions(reader, sender, kindOrSigners) : readBody(reader, kindOrSigners);
   const signers = isFormat2 ? readKeys(reader, kindOrSigners) : [sender];
   reader.take(signers.length * SIGNATURE_BYTES);
   reader.end();
+
   checkTerms(chainId, terms.expiryHeight);
   return { id: transactionId(bytes), sender, ...terms, genesisHash, signers, ...body };
 }
@@ -243,11 +258,13 @@ function readActions(reader: Reader, sender: Address, signers: number): Body {
   const parties = [sender, ...Array.from({ length: reader.uint(1) }, () => new Address(reader.take(32)))];
   const count = reader.uint(1);
   checkCounts(signers, parties.length, count);
+
   const actions: Action[] = [];
   for (let index = 0; index < count; index++) {
-    const [kind, party] = [reader.uint(1), parties[reader.uint(1)]];
+    const kind = reader.uint(1);
+    const party = parties[reader.uint(1)];
     checkRule(party, `the party of action ${index} is not listed`);
-    if (OTHER_KINDS[kind - 2]) {
+    if (OTHER_KINDS[kind - FIRST_OTHER_KIND]) {
       checkRule(count === 1 && parties.length === 1, "an owner's operation must be the only action, and the sender's");
       const body = readBody(reader, kind);
       checkRule(readMemo(reader).length === 0, "an owner's operation cannot have a memo");
@@ -255,6 +272,7 @@ function readActions(reader: Reader, sender: Address, signers: number): Body {
     }
     actions.push(inAction(index, () => readAction(reader, kind, party)));
   }
+
   const expected = partiesOf(sender, actions);
   const isCanonical = parties.every((party, index) => expected[index]?.equals(party));
   checkRule(isCanonical, 'the parties must be listed once, in the order of their first action');
@@ -268,21 +286,24 @@ function readMemo(reader: Reader): Uint8Array {
 }
 
 function readBody(reader: Reader, kind: number): Body {
-  if (kind === 1) {
+  if (kind === TRANSFER_KIND) {
     return { kind: 'Transfer', recipient: new Address(reader.take(32)), amount: reader.u64(), memo: readMemo(reader) };
   }
-  const other = OTHER_KINDS[kind - 2];
+
+  const other = OTHER_KINDS[kind - FIRST_OTHER_KIND];
   if (!other) throw new DecodeError('UnknownKind', `kind ${kind} is not supported`);
+  const [name, size] = other;
+
   const start = reader.offset;
-  const [first = 0] = reader.take(other[1] ?? reader.uint(1));
-  if (other[0] === 'UpdatePolicy' && first & HAS_CAPACITY) reader.take(17);
-  return { kind: other[0], body: reader.since(start) };
+  const [first = 0] = reader.take(size ?? reader.uint(1));
+  if (name === 'UpdatePolicy' && first & HAS_CAPACITY) reader.take(CAPACITY_BYTES);
+  return { kind: name, body: reader.since(start) };
 }
 
 function checkCounts(signers: number, parties: number, actions: number): void {
-  checkRule(signers >= 1 && signers <= 16, 'a transaction must have 1 to 16 signers');
-  checkRule(parties <= 4, 'a transaction can have at most 3 parties besides its sender');
-  checkRule(actions >= 1 && actions <= 16, 'a transaction must have 1 to 16 actions');
+  checkRule(signers >= 1 && signers <= SIGNERS_MAX, `a transaction must have 1 to ${SIGNERS_MAX} signers`);
+  checkRule(parties <= PARTIES_MAX, `a transaction can have at most ${PARTIES_MAX - 1} parties besides its sender`);
+  checkRule(actions >= 1 && actions <= ACTIONS_MAX, `a transaction must have 1 to ${ACTIONS_MAX} actions`);
 }
 
 function checkMemoLength(length: number): void {

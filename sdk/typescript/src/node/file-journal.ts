@@ -35,7 +35,9 @@ export class FileJournal implements Journal {
 async function access(given: string): Promise<JournalAccess> {
   const { dev, ino } = await withFile(given, (file) => file.stat({ bigint: true }));
   const path = await realpath(given);
-  const [file, lock] = [new JournalFile(path), FileLock.of(`${dev} ${ino} ${path}`)];
+  const file = new JournalFile(path);
+  const lock = FileLock.of(`${dev} ${ino} ${path}`);
+
   const writer: JournalWriter = {
     async open() {
       if (!(await lock.acquire(file))) throw sharedJournal(path);
@@ -65,15 +67,21 @@ class JournalFile {
       return content;
     });
     await syncDirectory(dirname(this.path));
+
     const entries: JournalEntry[] = [];
     let start = 0;
-    for (let end; (end = bytes.indexOf(NEWLINE, start)) >= 0; start = end + 1) {
+    let end = bytes.indexOf(NEWLINE);
+    while (end >= 0) {
       entries.push(this.#parse(bytes.toString('utf8', start, end), entries.length + 1));
+      start = end + 1;
+      end = bytes.indexOf(NEWLINE, start);
     }
+
     const rest = bytes.toString('utf8', start);
     // An editor may have removed only the newline, and dropping the entry could repeat its payment.
     const lacksNewline = rest !== '' && !isTorn(rest);
     if (lacksNewline) entries.push(this.#parse(rest, entries.length + 1));
+
     this.#lacksNewline = lacksNewline;
     this.#size = lacksNewline ? bytes.length : start;
     this.#debris = Buffer.from(bytes.subarray(this.#size));
@@ -84,8 +92,10 @@ class JournalFile {
   async append(entries: readonly JournalEntry[]): Promise<void> {
     const size = this.#size;
     if (size === undefined) throw new JournalError(`${this.path} must be loaded before an entry is appended`);
+
     const lines = entries.map(({ id, transaction, cancels }) => `${JSON.stringify({ id, transaction, cancels })}\n`);
     const bytes = Buffer.from((this.#lacksNewline ? '\n' : '') + lines.join(''));
+
     await withFile(this.path, async (file) => {
       await this.#removeDebris(file, size);
       this.#debris = bytes;
@@ -95,13 +105,17 @@ class JournalFile {
       await file.sync();
       if ((await file.stat()).size !== size + bytes.length) throw sharedJournal(this.path);
     });
-    [this.#size, this.#debris, this.#lacksNewline] = [size + bytes.length, Buffer.alloc(0), false];
+
+    this.#size = size + bytes.length;
+    this.#debris = Buffer.alloc(0);
+    this.#lacksNewline = false;
   }
 
   async #removeDebris(file: FileHandle, size: number): Promise<void> {
     const excess = (await file.stat()).size - size;
     if (excess === 0) return;
     if (excess < 0 || excess > this.#debris.length) throw sharedJournal(this.path);
+
     const { buffer } = await file.read(Buffer.alloc(excess), 0, excess, size);
     if (!buffer.equals(this.#debris.subarray(0, excess))) throw sharedJournal(this.path);
     await truncate(this.path, size);

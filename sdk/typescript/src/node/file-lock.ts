@@ -29,6 +29,7 @@ export class FileLock {
   async acquire(holder: object): Promise<boolean> {
     this.#holders.add(holder);
     if (this.#server || process.platform !== 'linux') return true;
+
     const path = `\0bizra-journal-${hash('sha256', this.identity)}`.padEnd(NAME_BYTES, '\0');
     const server = createServer((socket) => socket.destroy()).unref();
     try {

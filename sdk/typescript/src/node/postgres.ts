@@ -24,7 +24,8 @@ export class Postgres implements Database {
 
   async query(statement: string, ...values: string[]): Promise<(string | null)[][]> {
     this.#driver ??= (await importDriver('pg')) as typeof pg;
-    const connection = await (this.#pool ??= this.#newPool(this.#driver)).connect();
+    this.#pool ??= this.#newPool(this.#driver);
+    const connection = await this.#pool.connect();
     try {
       const { rows } = await connection.query<(string | null)[]>({ text: sql(statement), values, rowMode: 'array' });
       connection.release();

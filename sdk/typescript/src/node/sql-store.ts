@@ -9,6 +9,9 @@ import { Postgres } from './postgres.js';
 import { Sqlite } from './sqlite.js';
 
 const ID_MAX_BYTES = 1_024;
+const POSTGRES_URL = /^postgres(ql)?:\/\//;
+/** A mistyped URL or a libpq connection string must not give each replica a file of its own. */
+const NOT_A_PATH = /:\/\/|^\s*(postgres(ql)?:|\w+\s*=)/i;
 
 type Row = (string | null)[];
 
@@ -17,9 +20,8 @@ type Row = (string | null)[];
  * wallet opens it, and disconnects when its last wallet closes.
  */
 export function openStore(location: string): Store {
-  if (/^postgres(ql)?:\/\//.test(location)) return new SqlStore(new Postgres(location));
-  // A mistyped URL or a libpq connection string must not give each replica a file of its own.
-  if (location && !/:\/\/|^\s*(postgres(ql)?:|\w+\s*=)/i.test(location)) return new SqlStore(new Sqlite(location));
+  if (POSTGRES_URL.test(location)) return new SqlStore(new Postgres(location));
+  if (location && !NOT_A_PATH.test(location)) return new SqlStore(new Sqlite(location));
   throw new FormatError('a store is the path of a SQLite file, or a URL that starts with postgres:// or postgresql://');
 }
 
@@ -31,9 +33,11 @@ class SqlStore implements Store {
 
   async acquire(chain: string): Promise<void> {
     this.#wallets++;
+
     const [[exists, isDurable] = []] = await this.#query('inspect');
     if (isDurable !== '1') throw this.#error('can lose commits; set synchronous_commit to on');
     if (exists === '0') await this.#explain(this.database.script('create'));
+
     if ((await this.#query('binding')).length === 0) await this.#query('bind', chain);
     const [[format, bound] = []] = await this.#query('binding');
     if (format !== '1') throw this.#error(`has format ${String(format)}; upgrade the SDK`);

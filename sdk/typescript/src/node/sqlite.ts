@@ -25,6 +25,7 @@ interface Session {
   prepared: (statement: string) => Statement;
 }
 
+const BUSY_PAUSE_MAX_MS = 10;
 const BUSY = 5;
 const CONSTRAINT_PRIMARYKEY = 1555;
 const CONSTRAINT_UNIQUE = 2067;
@@ -48,6 +49,7 @@ export class Sqlite implements Database {
     const named = Object.fromEntries(parameters.map((value, index) => [index + 1, value]));
     return this.#run(({ connection, prepared }) => {
       if (sql(statement).startsWith('SELECT')) return prepared(statement).all(named).map((row) => Object.values(row));
+
       // Take the lock first. A statement that fails as busy can stay active, and keep later writes from committing.
       connection.exec('BEGIN IMMEDIATE');
       try {
@@ -73,12 +75,15 @@ export class Sqlite implements Database {
 
   async #run<T>(task: (session: Session) => T): Promise<T> {
     this.#driver ??= await loadDriver();
-    for (const deadline = performance.now() + TIMEOUT_MS; ; ) {
+
+    const deadline = performance.now() + TIMEOUT_MS;
+    for (;;) {
       try {
-        return task((this.#session ??= connect(this.#driver, this.name)));
+        this.#session ??= connect(this.#driver, this.name);
+        return task(this.#session);
       } catch (error) {
-        if (codeOf(error) % 256 === BUSY && performance.now() < deadline) {
-          await sleep(10 * Math.random());
+        if (isBusy(error) && performance.now() < deadline) {
+          await sleep(BUSY_PAUSE_MAX_MS * Math.random());
           continue;
         }
         if (!this.isConflict(error)) await this.close();
@@ -111,6 +116,11 @@ function rollBack(connection: Connection): void {
   } catch {
     // Some errors, such as a full disk, have already ended the transaction.
   }
+}
+
+/** The low byte of an extended result code is its primary code. */
+function isBusy(error: unknown): boolean {
+  return codeOf(error) % 256 === BUSY;
 }
 
 function codeOf(error: unknown): number {

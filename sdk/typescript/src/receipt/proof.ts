@@ -41,11 +41,13 @@ export function receiptsRoot(proof: Proof): string | undefined {
   const { height, index, transactions } = proof;
   const blockIndex = (height - 1n) % CHECKPOINT_BLOCKS;
   if (height === 0n || proof.checkpoint !== height - 1n - blockIndex + CHECKPOINT_BLOCKS) return undefined;
+
   const id = fromHex(proof.transactionId);
   const outcome = leaf(id, uint(height, 8), uint(index, 4), uint(proof.outcome, 1));
   const transactionsRoot = climb(leaf(id), index, transactions, proof.transactionPath);
   const outcomesRoot = climb(outcome, index, transactions, proof.receiptPath);
   if (!transactionsRoot || !outcomesRoot) return undefined;
+
   const block = leaf(uint(height, 8), transactionsRoot, outcomesRoot);
   const root = climb(block, Number(blockIndex), Number(CHECKPOINT_BLOCKS), proof.blockPath);
   return root && toHex(root);
@@ -57,6 +59,7 @@ function leaf(...parts: Uint8Array[]): Uint8Array {
 
 function climb(hash: Uint8Array, index: number, size: number, path: Uint8Array[]): Uint8Array | undefined {
   if (index >= size) return undefined;
+
   let used = 0;
   for (let last = size - 1; last > 0; index >>>= 1, last >>>= 1) {
     const isLeft = index % 2 === 0;

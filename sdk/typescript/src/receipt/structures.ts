@@ -56,6 +56,7 @@ export function decodeLink(bytes: Uint8Array): Link {
   const reader = open(bytes);
   const block = readBlock(reader);
   const certificate = readCertificate(reader);
+
   const membersStart = reader.offset + 2;
   const members = readList(reader, 1, VALIDATORS_MAX, () => {
     const member = { publicKey: toHex(reader.take(32)), power: reader.u64() };
@@ -63,6 +64,7 @@ export function decodeLink(bytes: Uint8Array): Link {
     return member;
   });
   reader.end();
+
   const epoch = uint(BigInt.asUintN(64, block.epoch + 1n), 8);
   const hashed = concat(utf8('bizra/v1/validators\0'), epoch, uint(members.length, 8), reader.since(membersStart));
   return { block, certificate, members, membersHash: toHex(sha256(hashed)) };

@@ -41,6 +41,7 @@ export function verifyReceipt(
   check(proof.outcome <= FAILURES.length, 'InvalidProof', `unknown outcome ${proof.outcome}`);
   const isCommitted = blocks[0]?.checkpoint === proof.checkpoint && blocks[0].receiptsRoot === receiptsRoot(proof);
   check(isCommitted, 'InvalidProof', 'the paths do not lead to the checkpoint in the first header');
+
   // In format 2, the proven ID does not cover the signatures.
   const isSigned = transaction.genesisHash === undefined || hasValidSignature(transaction);
   check(isSigned, 'InvalidSignature', 'a signature of the transaction is invalid');
@@ -70,6 +71,7 @@ function read(receipt: string | object) {
   if (signers.length !== headers.certificate.signatures.length || new Set(signers).size !== signers.length) {
     throw new FormatError('there must be one distinct signer for each signature');
   }
+
   const transaction = decodeTransaction(file.bytes('transaction'));
   const proof = readProof(file.object('proof'));
   return { genesisHash: file.hash('genesisHash'), transaction, proof, signers, ...headers };
@@ -87,9 +89,11 @@ export function advanceValidators(
   for (const line of typeof links === 'string' ? links.split('\n') : links) {
     if (list.epoch >= epoch) break;
     if (!line.trim()) continue;
+
     const link = decode('InvalidLink', () => decodeLink(fromHex(line.trim())));
     if (link.block.epoch >= epoch) break;
     if (link.block.epoch < list.epoch) continue;
+
     checkLink(link, list);
     list = { ...list, epoch: link.block.epoch + 1n, validators: link.members };
   }
@@ -101,10 +105,12 @@ function checkLink({ block, certificate, members, membersHash }: Link, list: Val
     check(condition, 'InvalidLink', `the link of epoch ${block.epoch} ${fault}`);
   expect(block.validatorsHash === membersHash && isValidSet(members), 'has invalid members');
   expect(finalizes(certificate, block), 'has a certificate that does not finalize its block');
+
   const indices = certificate.signatures.map(({ signer }) => signer);
   const signers = indices.flatMap((index) => list.validators[index]?.publicKey ?? []);
   const ascends = indices.every((index, place) => index > (indices[place - 1] ?? -1));
   expect(ascends && signers.length === indices.length, 'has invalid signer indices');
+
   const isSigned = hasQuorum(list, signers) && isSignedBy(certificate, signers, list);
   expect(isSigned, 'is not signed by a quorum; an earlier link may be missing, or the chain was restarted');
 }

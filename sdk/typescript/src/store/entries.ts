@@ -26,6 +26,7 @@ export function entryOf(old: PaymentRecord | undefined, record: PaymentRecord): 
   if (outcome?.reason !== undefined && !old?.outcome) {
     return { id, transaction: withoutSignature(versions[0]?.transaction ?? ''), cancels: outcome.reason };
   }
+
   const isUnchanged = old?.versions.length === versions.length && old.nonce === nonce;
   return isUnchanged ? undefined : { id, ...versionAt(record, -1) };
 }
@@ -37,11 +38,14 @@ export class JournalContent {
   readonly replaced: SignedRecord[] = [];
 
   constructor(entries: Iterable<JournalEntry>, private readonly owner: Owner) {
-    const [account, sender] = [owner.account.hex, owner.sender.hex];
+    const account = owner.account.hex;
+    const sender = owner.sender.hex;
     for (const entry of entries) {
+      const { id, transaction } = entry;
       // A database returns null for a missing value.
-      const [{ id, transaction }, cancels] = [entry, entry.cancels ?? undefined];
+      const cancels = entry.cancels ?? undefined;
       if (typeof transaction !== 'string') throw invalid(id, 'has no transaction');
+
       const old = this.records.get(id) ?? blankRecord(id, account, sender);
       const isOutcome = transaction === '' || transaction.endsWith(NO_SIGNATURE);
       const next = isOutcome ? this.#finish(old, transaction, cancels) : this.#add(old, transaction, cancels);
@@ -52,25 +56,31 @@ export class JournalContent {
   #finish(old: PaymentRecord, transaction: string, reason: string | undefined): PaymentRecord {
     if (reason === undefined) throw invalid(old.id, 'has neither a signature nor a reason');
     const [first] = old.versions;
-    if (old.outcome || (first && withoutSignature(first.transaction) !== transaction)) return old;
+    if (old.outcome) return old;
+    if (first && withoutSignature(first.transaction) !== transaction) return old;
+
     const versions = first || !transaction ? old.versions : [{ transaction }];
     return withOutcome({ ...old, versions }, { reason, detail: 'the journal records this outcome' });
   }
 
   #add(old: PaymentRecord, hex: string, cancels: string | undefined): PaymentRecord {
     const transaction = this.#decode(old.id, hex);
-    const [{ nonce }, sender] = [transaction, transaction.sender.hex];
+    const { nonce } = transaction;
+    const sender = transaction.sender.hex;
     const hasSameNonce = old.nonce === nonce && old.sender === sender;
     if (old.outcome && !hasSameNonce) throw invalid(old.id, 'follows its outcome; two wallets have used the journal');
+
     if (cancels !== undefined) {
       if (!hasSameNonce) throw invalid(old.id, 'cancels an unknown payment');
       return { ...old, cost: 0n, versions: [...old.versions, { transaction: hex, cancels }] };
     }
+
     const order = orderOf(transaction);
     const isOwn = transaction.sender.equals(this.owner.sender) || transaction.sender.equals(this.owner.account);
     if (!isOwn && !order.actions.some(({ party }) => party.equals(this.owner.account))) {
       throw invalid(old.id, `is from another sender, ${String(transaction.sender)}`);
     }
+
     if (old.nonce !== undefined && !hasSameNonce) this.replaced.push({ ...old, nonce: old.nonce });
     // Versions of another request were never sent, because the journal reported a failure.
     const kept = hasSameNonce && isSameOrder(order, versionAt(old, 0)) ? old.versions : [];
@@ -85,6 +95,7 @@ export class JournalContent {
     } catch (error) {
       throw invalid(id, `is damaged: ${messageOf(error)}`);
     }
+
     const { chain } = this.owner;
     const { chainId, genesisHash = chain.genesisHash } = transaction;
     if (chainId !== chain.chainId) throw invalid(id, `is for another chain, ${chainId}`);

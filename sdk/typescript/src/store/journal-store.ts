@@ -52,13 +52,18 @@ export class JournalStore extends MemoryStore {
       // From here on, the writer takes these entries as known, even if `restore` fails.
       this.#isStale ||= entries.length !== this.#entries;
       const records = await restore(entries);
+
       const known = new Map(this.records);
       this.clear();
-      [this.#inDoubt, this.#entries, this.#isStale] = [[], entries.length, false];
+      this.#inDoubt = [];
+      this.#entries = entries.length;
+      this.#isStale = false;
+
       for (const record of records) {
         // Calls of the other wallets may be waiting for a record.
         const old = known.get(record.id);
-        this.put(old && !entryOf(old, record) ? old : { ...record, revision: (old?.revision ?? 0) + 1 });
+        const isUnchanged = old !== undefined && !entryOf(old, record);
+        this.put(isUnchanged ? old : { ...record, revision: (old?.revision ?? 0) + 1 });
       }
     });
   }
@@ -76,12 +81,14 @@ export class JournalStore extends MemoryStore {
         const entry = entryOf(this.records.get(record.id), record);
         return entry ? { record, entry } : [];
       });
+
       try {
         if (changes.length > 0) await this.writer.append(changes.map(({ entry }) => entry));
       } catch (error) {
         this.#inDoubt = changes;
         throw error;
       }
+
       this.#entries += changes.length;
       for (const record of records) this.put(record);
     });
@@ -90,8 +97,10 @@ export class JournalStore extends MemoryStore {
   async #recover(): Promise<void> {
     if (this.#isStale) throw sharedJournal('the journal');
     if (this.#inDoubt.length === 0) return;
+
     const count = await this.writer.recover(this.#inDoubt.map(({ entry }) => entry));
     this.#entries += count;
-    for (const { record } of this.#inDoubt.splice(0).slice(0, count)) this.put(record);
+    const stored = this.#inDoubt.splice(0).slice(0, count);
+    for (const { record } of stored) this.put(record);
   }
 }

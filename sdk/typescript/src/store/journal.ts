@@ -66,9 +66,12 @@ class CustomWriter implements JournalWriter {
   async recover(entries: readonly JournalEntry[]): Promise<number> {
     const key = ({ id, transaction }: JournalEntry) => `${transaction} ${id}`;
     const gained = [...(await this.journal.load())].slice(this.#count).map(key);
+
     // A journal that retries its own writes can store an entry twice.
-    const [distinct, own] = [[...new Set(gained)], entries.map(key)];
+    const distinct = [...new Set(gained)];
+    const own = entries.map(key);
     if (distinct.some((entry, index) => entry !== own[index])) throw sharedJournal('the journal');
+
     this.#count += gained.length;
     return distinct.length;
   }

@@ -42,8 +42,9 @@ export class MemoryStore implements Store {
   position(sender: string, accountNonce: bigint): Promise<Position> {
     if (this.#forgotten.size > PAGE_SIZE) this.#dropForgotten(accountNonce);
     const records = this.#from(sender, accountNonce, Infinity);
+    const last = records.at(-1);
     return Promise.resolve({
-      nextNonce: (records.at(-1)?.nonce ?? accountNonce - 1n) + 1n,
+      nextNonce: last ? last.nonce + 1n : accountNonce,
       cost: records.reduce((sum, { cost }) => sum + cost, 0n),
       hasOpen: records.some(({ open }) => open),
     });
@@ -76,8 +77,10 @@ export class MemoryStore implements Store {
     const old = this.records.get(record.id);
     this.records.set(record.id, record);
     if (!isSigned(record)) return;
+
     if (record.open) this.#open.set(record.id, record);
     else this.#open.delete(record.id);
+
     const index = old && isSigned(old) ? this.#signed.indexOf(old, this.#search(old.nonce)) : -1;
     if (old?.nonce === record.nonce) {
       this.#signed[index] = record;
@@ -111,7 +114,8 @@ export class MemoryStore implements Store {
   /** Returns the number of records with a lower nonce. */
   #search(nonce: bigint): number {
     let low = 0;
-    for (let high = this.#signed.length; low < high; ) {
+    let high = this.#signed.length;
+    while (low < high) {
       const middle = (low + high) >>> 1;
       if ((this.#signed[middle]?.nonce ?? nonce) < nonce) low = middle + 1;
       else high = middle;

@@ -29,9 +29,11 @@ interface ImportTarget {
 /** The caller must release the store. */
 export async function acquireStore(sources: Sources, owner: Owner): Promise<Store> {
   const { client, journal, trustNode = false } = sources;
-  const [account, chain] = [owner.account.hex, `${owner.chain.chainId}/${owner.chain.genesisHash}`];
+  const account = owner.account.hex;
+  const chain = `${owner.chain.chainId}/${owner.chain.genesisHash}`;
   const store = sources.store ?? (journal ? await JournalStore.of(journal, `${chain}/${account}`) : new MemoryStore());
   const read = (entries: Iterable<JournalEntry>) => restore(new JournalContent(entries, owner), client);
+
   try {
     await store.acquire(chain);
     if (store instanceof JournalStore) {
@@ -56,14 +58,17 @@ async function restore({ records, replaced }: JournalContent, client: Client): P
     const isUnused = isSigned(record) && record.nonce >= (await accountOf(record.sender)).nonce;
     if (isUnused && isParked(record)) records.set(record.id, reopened(record));
   }
+
   for (const { id, sender, nonce, versions } of replaced) {
     if (records.get(id)?.outcome) continue;
     const error = invalid(id, `replaces nonce ${nonce}, which may pay too; check both on the chain, and remove one`);
     // Asking about an unused nonce would send the payment.
     if (nonce >= (await accountOf(sender)).nonce) throw error;
+
     const results = await retryRead(() => client.submitBatch(versions.map(({ transaction }) => fromHex(transaction))));
     const harmless = records.get(id)?.open ? ['NonceTooLow'] : ['NonceTooLow', 'Pruned'];
-    if (!results.every((result) => result.status === 'Rejected' && harmless.includes(result.reason))) throw error;
+    const areHarmless = results.every((result) => result.status === 'Rejected' && harmless.includes(result.reason));
+    if (!areHarmless) throw error;
   }
   return [...records.values()];
 }
@@ -71,12 +76,14 @@ async function restore({ records, replaced }: JournalContent, client: Client): P
 async function importRecords(target: ImportTarget, records: PaymentRecord[]): Promise<void> {
   const { store, account, trustNode } = target;
   for (const { id } of records) store.checkId?.(id);
+
   const known = await lookUp(store, account, records.map(({ id }) => id));
   for (const record of records) {
     const stored = known.get(record.id) ?? record;
     const isSame = stored.versions[0]?.transaction === record.versions[0]?.transaction;
     if (!isSame && !(trustNode && isRenumbered(record, stored))) throw cannotImport(record, 'ID');
   }
+
   const missing = records.filter(({ id }) => !known.has(id));
   try {
     if (missing.length > 0) await store.insert(missing.map((record) => ({ ...record, cost: 0n })));

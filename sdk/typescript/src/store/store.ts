@@ -77,8 +77,18 @@ export class Conflict extends StoreError {
 }
 
 export function blankRecord(id: string, account: string, sender: string): PaymentRecord {
-  const [nonce, outcome] = [undefined, undefined];
-  return { id, account, sender, nonce, revision: 0, open: false, cost: 0n, versions: [], fixedFee: false, outcome };
+  return {
+    id,
+    account,
+    sender,
+    nonce: undefined,
+    revision: 0,
+    open: false,
+    cost: 0n,
+    versions: [],
+    fixedFee: false,
+    outcome: undefined,
+  };
 }
 
 export function isSigned(record: PaymentRecord): record is SignedRecord {

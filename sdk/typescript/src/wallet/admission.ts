@@ -13,8 +13,6 @@ import type { Refusal } from './request.js';
 const ACCOUNT_MAX_AGE_MS = 1_000;
 const CHAIN_MAX_AGE_MS = 10_000;
 
-type IdleCheck = (draft: Draft) => Promise<Refusal | undefined>;
-
 export interface Plan {
   nonce: bigint;
   refusals: Map<Draft, Refusal>;
@@ -35,6 +33,7 @@ export class Admission {
   async plan(drafts: readonly Draft[], calledAt: number): Promise<Plan> {
     const { node } = this.context;
     let position = await this.#position();
+
     const isRecent = position.hasOpen && performance.now() - this.#triedAt < ACCOUNT_MAX_AGE_MS;
     if (this.#readAt < calledAt && !isRecent) {
       try {
@@ -46,12 +45,13 @@ export class Admission {
         this.#triedAt = performance.now();
       }
     }
-    const checkIdle = this.#idleCheck();
-    let refusals = await this.#refusals(drafts, position, checkIdle);
+
+    const idleCheck = new IdleCheck(this.context);
+    let refusals = await this.#refusals(drafts, position, idleCheck);
     if (refusals.size > 0) {
       if (node.chain.minimumFee > 0n) await node.readChain(calledAt);
       if (this.#readAt < calledAt) position = await this.#refresh();
-      refusals = await this.#refusals(drafts, position, checkIdle);
+      refusals = await this.#refusals(drafts, position, idleCheck);
     }
     return { nonce: nextNonce(position, this.account), refusals };
   }
@@ -66,14 +66,17 @@ export class Admission {
     return this.#position();
   }
 
-  async #refusals(drafts: readonly Draft[], position: Position, checkIdle: IdleCheck): Promise<Map<Draft, Refusal>> {
-    const [{ address, balance }, { minimumFee }] = [this.account, this.context.node.chain];
+  async #refusals(drafts: readonly Draft[], position: Position, idleCheck: IdleCheck): Promise<Map<Draft, Refusal>> {
+    const { address, balance } = this.account;
+    const { minimumFee } = this.context.node.chain;
+
     const refusals = new Map<Draft, Refusal>();
     let remaining = balance > position.cost ? balance - position.cost : 0n;
     let isIdle = !position.hasOpen;
     for (const draft of drafts) {
       const { order, fee = minimumFee } = draft;
       const cost = costOf(order, address, fee);
+
       let refusal: Refusal | undefined;
       if (cost > remaining) {
         const detail = `it needs ${cost} base units of the coin, but ${String(address)} has ${remaining} left`;
@@ -82,40 +85,59 @@ export class Admission {
       } else if (fee < minimumFee) {
         refusal = { reason: 'FeeTooLow', detail: `its fee of ${fee} is below the chain's minimum of ${minimumFee}` };
       } else if (isIdle) {
-        refusal = await checkIdle(draft);
+        refusal = await idleCheck.refusal(draft, this.account);
       }
-      if (refusal) refusals.set(draft, refusal);
-      else [remaining, isIdle] = [remaining - cost, false];
+
+      if (refusal) {
+        refusals.set(draft, refusal);
+      } else {
+        remaining -= cost;
+        isIdle = false;
+      }
     }
     return refusals;
   }
+}
 
-  /** Checks what an open payment could change: the sender's existence, keys and holdings. Each is read once. */
-  #idleCheck(): IdleCheck {
-    const { node, keyring } = this.context;
-    const { account, sender } = keyring;
-    const ownsValidator = cached(({ hex }: Party) => node.ownsValidator(hex));
-    const keysOf = cached(({ hex }: Party) => node.keys(hex));
-    const holdingOf = cached((asset: number) => node.holding(asset, account.hex));
-    return async ({ order, signers }) => {
-      const { address, balance, nonce } = this.account;
-      if (balance === 0n && nonce === 0n && sender.usesOriginalKey && !(await ownsValidator(sender))) {
-        return { reason: 'UnknownSender', detail: `${String(address)} has no coin; fund it, or use a sponsor` };
-      }
-      const payment = singlePayment(order, account.address);
-      if (!payment || (payment.asset === COIN && account.usesOriginalKey)) return undefined;
-      const [{ asset, amount }, { keys, threshold }] = [payment, await keysOf(account)];
-      if (among(signers, keys).length < threshold) {
-        return { reason: 'Unauthorized', detail: `it needs ${threshold} of the keys of ${String(account.address)}` };
-      }
-      try {
-        const held = asset === COIN ? amount : (await holdingOf(asset)).balance;
-        const detail = `it needs ${amount} base units of asset ${asset}, but ${String(account.address)} has ${held}`;
-        return held < amount ? { reason: 'InsufficientBalance', detail } : undefined;
-      } catch (error) {
-        if (!hasReason(error, 'NotFound')) throw error;
-        return { reason: 'UnknownAsset', detail: `no asset has the number ${asset}` };
-      }
-    };
+/** Checks what an open payment could change: the sender's existence, keys and holdings. Each is read once. */
+class IdleCheck {
+  readonly #ownsValidator = cached(({ hex }: Party) => this.context.node.ownsValidator(hex));
+  readonly #keysOf = cached(({ hex }: Party) => this.context.node.keys(hex));
+  readonly #holdingOf = cached((asset: number) => this.context.node.holding(asset, this.context.keyring.account.hex));
+
+  constructor(private readonly context: Context) {}
+
+  async refusal({ order, signers }: Draft, senderAccount: Account): Promise<Refusal | undefined> {
+    const { account, sender } = this.context.keyring;
+    const { address, balance, nonce } = senderAccount;
+
+    const isUnused = balance === 0n && nonce === 0n && sender.usesOriginalKey;
+    if (isUnused && !(await this.#ownsValidator(sender))) {
+      return { reason: 'UnknownSender', detail: `${String(address)} has no coin; fund it, or use a sponsor` };
+    }
+
+    const payment = singlePayment(order, account.address);
+    if (!payment || (payment.asset === COIN && account.usesOriginalKey)) return undefined;
+
+    const { keys, threshold } = await this.#keysOf(account);
+    if (among(signers, keys).length < threshold) {
+      return { reason: 'Unauthorized', detail: `it needs ${threshold} of the keys of ${String(account.address)}` };
+    }
+
+    return payment.asset === COIN ? undefined : this.#holdingRefusal(payment.asset, payment.amount);
+  }
+
+  async #holdingRefusal(asset: number, amount: bigint): Promise<Refusal | undefined> {
+    try {
+      const { balance } = await this.#holdingOf(asset);
+      if (balance >= amount) return undefined;
+
+      const payer = String(this.context.keyring.account.address);
+      const detail = `it needs ${amount} base units of asset ${asset}, but ${payer} has ${balance}`;
+      return { reason: 'InsufficientBalance', detail };
+    } catch (error) {
+      if (!hasReason(error, 'NotFound')) throw error;
+      return { reason: 'UnknownAsset', detail: `no asset has the number ${asset}` };
+    }
   }
 }

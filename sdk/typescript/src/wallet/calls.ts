@@ -6,6 +6,9 @@ import type { PaymentRecord } from '../store/store.js';
 import type { Draft } from './keyring.js';
 import type { Refusal } from './request.js';
 
+/** The timer does nothing, so any long interval serves. */
+const KEEP_ALIVE_INTERVAL_MS = 60_000;
+
 /** A valid request, an invalid one, or a call that names only an ID. */
 export type Intent = Draft | Refusal | 'wait' | 'cancel';
 
@@ -36,6 +39,7 @@ export class Calls {
   start(id: string, intent: Intent, take: (call: Call) => void, signal?: AbortSignal): Promise<PaymentRecord> {
     return new Promise((resolve, reject) => {
       if (signal?.aborted) throw new OutcomeUnknown(id, signal.reason);
+
       const end = (result: PaymentRecord | Error) => {
         call.isOver = true;
         unsubscribe();
@@ -43,17 +47,20 @@ export class Calls {
         if (result instanceof Error) reject(result);
         else resolve(result);
       };
+
       const draft = typeof intent === 'object' && 'order' in intent ? intent : undefined;
       const call: Call = { id, intent, draft, signal, nonce: undefined, isOver: false, end };
       const unsubscribe = onAbort(signal, () => this.fail([call], signal?.reason));
-      if (this.#calls.size === 0) this.#keepAlive = setInterval(() => undefined, 60_000);
+
+      if (this.#calls.size === 0) this.#keepAlive = setInterval(() => undefined, KEEP_ALIVE_INTERVAL_MS);
       this.#calls.add(call);
       take(call);
     });
   }
 
   blockerOf(nonce: bigint | undefined): Blocker | undefined {
-    return nonce !== undefined && this.blocker && this.blocker.nonce <= nonce ? this.blocker : undefined;
+    if (nonce === undefined || !this.blocker) return undefined;
+    return this.blocker.nonce <= nonce ? this.blocker : undefined;
   }
 
   /** Ends calls with `OutcomeUnknown`. */

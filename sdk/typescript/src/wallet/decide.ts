@@ -58,7 +58,9 @@ export type Step = number | 'Resend' | 'AskAll' | 'Superseded' | 'Unknown' | 'Re
 
 /** A reason that a later node adds is `Pending`, because resending is always safe. */
 export function responseOf(result: BatchResult | undefined): Response {
-  return result?.status === 'Rejected' ? (REJECTIONS.get(result.reason) ?? 'Pending') : (result?.status ?? 'Unsent');
+  if (!result) return 'Unsent';
+  if (result.status === 'Rejected') return REJECTIONS.get(result.reason) ?? 'Pending';
+  return result.status;
 }
 
 /** True if no version can be executed anymore, so that the payment does not hold up later nonces. */
@@ -70,13 +72,16 @@ export function isPast(response: Response): boolean {
 export function decide(responses: readonly Response[], situation: Situation): Step {
   const { isFirst, isCancellation, hasFixedFee, canSign } = situation;
   if (responses.includes('Applied')) return responses.lastIndexOf('Applied');
+
   const newest = responses.at(-1) ?? 'Unsent';
   const is = (...allowed: Response[]) => allowed.includes(newest);
   if (isPast(newest)) return decidePast(responses);
   if (is('Unsent', 'Pending')) return 'Resend';
+
   if (canSign && is('Expired', 'ExpiryTooFar', 'Unauthorized')) return 'Renew';
   if (canSign && is('FeeTooLow') && (isCancellation || !hasFixedFee)) return 'Renew';
   if (!isCancellation && is('Expired', 'ExpiryTooFar', 'FeeTooLow')) return 'Cancel';
+
   if (!isFirst) return 'Resend';
   if (is('Gap')) return 'FillGap';
   return is('Refused') && !isCancellation ? 'Cancel' : 'Blocked';

@@ -54,11 +54,13 @@ export class Delivery {
   }
 
   async #iterate(): Promise<Activity> {
-    const { node, store, keyring, calls, closed, logger } = this.context;
+    const { node, store, keyring, calls, closed } = this.context;
     await node.ready().catch(() => undefined);
+
     // A later call may follow a remedy, so this round's failures must not end it.
     const { waiting } = calls;
-    const [limit, round] = [node.batchSize, new Round(this.context, waiting)];
+    const limit = node.batchSize;
+    const round = new Round(this.context, waiting);
     let records: SignedRecord[] = [];
     try {
       const replayed = this.#needsReplay ? await this.#replay() : undefined;
@@ -67,27 +69,42 @@ export class Delivery {
         await round.run(records);
       } finally {
         // Even if the node has failed, another wallet may have stored outcomes.
-        const last = records[limit - 1]?.nonce;
-        await this.#answer(waiting.filter(({ nonce = 0n }) => last === undefined || nonce <= last));
+        const lastNonce = records[limit - 1]?.nonce;
+        const covered = waiting.filter(({ nonce = 0n }) => lastNonce === undefined || nonce <= lastNonce);
+        await this.#answerFinishedCalls(covered);
       }
+
       this.#hasTime = readBudget();
       this.#needsReplay ||= round.hasGap;
+
       // Only a replay finds the nonce that causes a gap.
       this.#report(round.hasGap || records.length === 0 ? replayed?.blocker : round.blocker);
-      if (round.isBlocked) {
-        const cause = round.blocker?.reason === 'Unauthorized' ? UNAUTHORIZED : 'it cannot be delivered';
-        calls.fail(waiting.filter(({ nonce }) => calls.blockerOf(nonce)), new BizraError(cause));
-      }
+      if (round.isBlocked) this.#failBlockedCalls(waiting, round.blocker);
+
       if (round.hasProgress || replayed?.hasProgress) return 'progress';
       return records.length > 0 || this.#needsReplay ? 'stalled' : 'idle';
     } catch (error) {
       if (closed.aborted) return 'idle';
-      if (records[0]) this.#report(failureOf(records[0], error));
-      else logger.warn(`cannot deliver payments: ${messageOf(error)}`);
-      // A call outlasts any outage of the node, but only a short one of the store.
-      if (!isTransient(error) && !(mayRecover(error) && this.#hasTime())) calls.fail(waiting, error);
+      this.#handleFailure(error, records[0], waiting);
       return 'stalled';
     }
+  }
+
+  #failBlockedCalls(waiting: readonly Call[], blocker: Blocker | undefined): void {
+    const { calls } = this.context;
+    const blocked = waiting.filter(({ nonce }) => calls.blockerOf(nonce));
+    const cause = blocker?.reason === 'Unauthorized' ? UNAUTHORIZED : 'it cannot be delivered';
+    calls.fail(blocked, new BizraError(cause));
+  }
+
+  #handleFailure(error: unknown, firstOpen: SignedRecord | undefined, waiting: readonly Call[]): void {
+    const { calls, logger } = this.context;
+    if (firstOpen) this.#report(failureOf(firstOpen, error));
+    else logger.warn(`cannot deliver payments: ${messageOf(error)}`);
+
+    // A call outlasts any outage of the node, but only a short one of the store.
+    const mayKeepWaiting = isTransient(error) || (mayRecover(error) && this.#hasTime());
+    if (!mayKeepWaiting) calls.fail(waiting, error);
   }
 
   async #replay(): Promise<Replay> {
@@ -98,9 +115,10 @@ export class Delivery {
     return result;
   }
 
-  async #answer(waiting: readonly Call[]): Promise<void> {
+  async #answerFinishedCalls(waiting: readonly Call[]): Promise<void> {
     const { store, keyring, calls } = this.context;
     const records = await lookUp(store, keyring.account.hex, waiting.map(({ id }) => id));
+
     for (const call of waiting) {
       const record = records.get(call.id);
       if (record?.outcome) call.end(record);
@@ -113,6 +131,7 @@ export class Delivery {
     const { calls, logger } = this.context;
     const old = calls.blocker;
     calls.blocker = blocker;
+
     if (blocker?.nonce === old?.nonce && blocker?.reason === old?.reason) return;
     if (blocker) logger.warn(`delivery ${describeBlocker(blocker)}`);
     else logger.info('delivery has resumed');

@@ -7,8 +7,8 @@ import { Backoff, mayRecover, readBudget } from '../retry.js';
 import { blankRecord, Conflict, isParked, isSigned, lookUp, PAGE_SIZE, reopened, versionAt } from '../store/store.js';
 import type { PaymentRecord, SignedRecord } from '../store/store.js';
 import { mapConcurrently } from '../tasks.js';
-import type { Admission } from './admission.js';
-import type { Call } from './calls.js';
+import type { Admission, Plan } from './admission.js';
+import type { Call, Intent } from './calls.js';
 import type { Context } from './context.js';
 import type { Draft } from './keyring.js';
 import { costOf, isSameOrder } from './order.js';
@@ -53,11 +53,14 @@ export class Intake {
 
   async #take(group: Call[]): Promise<void> {
     const { calls, closed, logger } = this.context;
-    const [calledAt, backoff] = [performance.now(), new Backoff()];
+    const calledAt = performance.now();
+    const backoff = new Backoff();
     const remaining = () => group.filter(({ isOver, nonce }) => !isOver && nonce === undefined);
+
     while (remaining().length > 0) {
       try {
-        await this.#insert(await this.#findNew(remaining()), calledAt);
+        const fresh = await this.#findNew(remaining());
+        await this.#insert(fresh, calledAt);
         this.#hasTime = readBudget();
       } catch (error) {
         if (closed.aborted) return;
@@ -65,6 +68,7 @@ export class Intake {
           await sleep(Math.random() * CONFLICT_PAUSE_MAX_MS);
           continue;
         }
+
         logger.warn(`cannot accept payments: ${messageOf(error)}`);
         if (mayRecover(error) && this.#hasTime()) await backoff.pause(undefined, closed).catch(() => undefined);
         else calls.fail(remaining(), error);
@@ -76,12 +80,14 @@ export class Intake {
   async #findNew(group: Call[]): Promise<Call[]> {
     const { store, keyring, calls } = this.context;
     const records = await lookUp(store, keyring.account.hex, group.map(({ id }) => id));
-    const [fresh, changes] = [new Map<string, Call>(), new Map<string, PaymentRecord>()];
+
+    const fresh = new Map<string, Call>();
+    const changes = new Map<string, PaymentRecord>();
     for (const call of group) {
       const record = records.get(call.id);
       if (fresh.has(call.id) || changes.has(call.id)) continue;
       if (record) {
-        const changed = await this.#resume(call, record).catch((error: unknown) => call.end(error as Error));
+        const changed = await this.#answerKnownCall(call, record).catch((error: unknown) => call.end(error as Error));
         if (changed) changes.set(call.id, changed);
       } else if (call.intent === 'wait') {
         calls.fail([call], new BizraError('the store has no payment with this ID'));
@@ -89,31 +95,40 @@ export class Intake {
         fresh.set(call.id, call);
       }
     }
+
     if (changes.size > 0) await store.update([...changes.values()]).finally(this.wake);
     return [...fresh.values()];
   }
 
   /** Passes the call on, or returns a change that the store must hold first. */
-  async #resume(call: Call, record: PaymentRecord): Promise<SignedRecord | undefined> {
-    const [{ id, intent, draft }, [first]] = [call, record.versions];
-    if (first && typeof intent === 'object' && !(draft && isSameOrder(draft.order, first))) {
-      throw new PaymentConflict(id);
-    }
+  async #answerKnownCall(call: Call, record: PaymentRecord): Promise<SignedRecord | undefined> {
+    if (statesOtherRequest(call, record)) throw new PaymentConflict(call.id);
+
     if (!record.outcome && isSigned(record)) {
       if (record.sender !== this.context.keyring.sender.hex) {
         const sender = String(Address.parse(record.sender));
-        throw new OutcomeUnknown(id, new BizraError(`only a wallet that sends from ${sender} can deliver it`));
+        throw new OutcomeUnknown(call.id, new BizraError(`only a wallet that sends from ${sender} can deliver it`));
       }
-      if (isParked(record)) return reopened(record);
-      if (intent === 'cancel' && versionAt(record, -1).cancels === undefined) {
-        const canceled = new Resigner(this.context).cancel(record, CANCELED.reason);
-        return abortable(canceled, call.signal).catch((error: unknown) => {
-          throw new OutcomeUnknown(id, error);
-        });
-      }
+
+      const change = this.#reopenOrCancel(call, record);
+      if (change) return change;
     }
+
     this.#pass(call, record);
     return undefined;
+  }
+
+  /** Opens a parked record, or adds the requested cancellation. Returns nothing if the record needs neither. */
+  #reopenOrCancel(call: Call, record: SignedRecord): SignedRecord | Promise<SignedRecord> | undefined {
+    if (isParked(record)) return reopened(record);
+
+    const mustCancel = call.intent === 'cancel' && versionAt(record, -1).cancels === undefined;
+    if (!mustCancel) return undefined;
+
+    const canceled = new Resigner(this.context).cancel(record, CANCELED.reason);
+    return abortable(canceled, call.signal).catch((error: unknown) => {
+      throw new OutcomeUnknown(call.id, error);
+    });
   }
 
   #pass(call: Call, record: PaymentRecord): void {
@@ -126,26 +141,39 @@ export class Intake {
     const group = fresh.slice(0, this.#limit);
     const drafts = group.flatMap(({ draft }) => draft ?? []);
     const plan = drafts.length > 0 ? await this.admission.plan(drafts, calledAt) : undefined;
-    let nonce = plan?.nonce ?? 0n;
-    const made = await mapConcurrently(group, async (call) => {
-      const { intent, draft } = call;
-      if (call.isOver) return undefined;
-      if (!draft) return this.#refused(call, typeof intent === 'object' && 'reason' in intent ? intent : CANCELED);
-      const refusal = plan?.refusals.get(draft);
-      return refusal ? this.#refused(call, refusal) : this.#signed(call, draft, nonce++);
-    });
-    // The nonces and refusals after a missing record assume that it exists.
-    const count = made.includes(undefined) ? made.indexOf(undefined) : made.length;
-    const records = made.slice(0, count).filter((record) => record !== undefined);
-    if (count === 0 || this.context.closed.aborted) return;
+
+    const records = await this.#makeRecords(group, plan);
+    if (records.length === 0 || this.context.closed.aborted) return;
+
     try {
       await this.context.store.insert(records);
       this.#limit = Math.min(2 * this.#limit, PAGE_SIZE);
     } catch (error) {
-      if (error instanceof Conflict) this.#limit = Math.ceil(count / 2);
+      if (error instanceof Conflict) this.#limit = Math.ceil(records.length / 2);
       throw error;
     }
-    for (const [index, call] of group.entries()) if (records[index]) this.#pass(call, records[index]);
+
+    for (const [index, call] of group.entries()) {
+      const record = records[index];
+      if (record) this.#pass(call, record);
+    }
+  }
+
+  /** Returns the record of each call, up to the first call that has ended or cannot be signed. */
+  async #makeRecords(group: readonly Call[], plan: Plan | undefined): Promise<PaymentRecord[]> {
+    let nonce = plan?.nonce ?? 0n;
+    const made = await mapConcurrently(group, async (call) => {
+      const { draft } = call;
+      if (call.isOver) return undefined;
+      if (!draft) return this.#refused(call, refusalOf(call.intent));
+
+      const refusal = plan?.refusals.get(draft);
+      return refusal ? this.#refused(call, refusal) : this.#signed(call, draft, nonce++);
+    });
+
+    // The nonces and refusals after a missing record assume that it exists.
+    const count = made.includes(undefined) ? made.indexOf(undefined) : made.length;
+    return made.slice(0, count).filter((record) => record !== undefined);
   }
 
   #refused({ id, draft }: Call, outcome: Refusal): PaymentRecord {
@@ -168,4 +196,16 @@ export class Intake {
       return undefined;
     }
   }
+}
+
+/** True if the call makes a request, valid or not, that differs from the record's. */
+function statesOtherRequest({ intent, draft }: Call, { versions }: PaymentRecord): boolean {
+  const [first] = versions;
+  if (!first || typeof intent !== 'object') return false;
+  return !draft || !isSameOrder(draft.order, first);
+}
+
+/** Returns the outcome of a new ID whose call has no valid request. */
+function refusalOf(intent: Intent): Refusal {
+  return typeof intent === 'object' && 'reason' in intent ? intent : CANCELED;
 }

@@ -33,6 +33,7 @@ export class Party {
     if (!first || others.length >= (account === undefined ? 1 : KEYS_MAX)) {
       throw new FormatError(`a wallet or a sponsor needs one signer, or an account and 1 to ${KEYS_MAX} signers`);
     }
+
     this.address = Address.parse(account ?? new Address(first.publicKey));
     this.hex = this.address.hex;
     this.signers = sorted([first, ...others]);
@@ -82,17 +83,23 @@ export class Keyring {
 
   /** Returns a transaction that states a refused request and can never be executed, in hex. */
   describe(draft: Draft, chain: Chain): string {
-    return toHex(withSignatures(this.#message(draft, chain, 0n, 1n), draft.signers.map(() => new Uint8Array(64))));
+    const message = this.#message(draft, chain, 0n, 1n);
+    const zeroSignatures = draft.signers.map(() => new Uint8Array(64));
+    return toHex(withSignatures(message, zeroSignatures));
   }
 
   #message({ order, signers, fee: fixedFee }: Draft, chain: Chain, nonce: bigint, expiryHeight: bigint): Uint8Array {
-    const [{ chainId, genesisHash }, { actions, memo }] = [chain, order];
-    const [sender, fee] = [this.sender.address, fixedFee ?? chain.minimumFee];
+    const { chainId, genesisHash } = chain;
+    const { actions, memo } = order;
+    const sender = this.sender.address;
+    const fee = fixedFee ?? chain.minimumFee;
+
     const payment = singlePayment(order, sender);
     if (payment?.asset === COIN && areOnly(signers, sender)) {
       const { recipient, amount } = payment;
       return transferMessage(sender, { chainId, nonce, fee, expiryHeight, recipient, amount, memo });
     }
+
     const keys = signers.map(({ publicKey }) => new Address(publicKey));
     return atomicMessage({ chainId, genesisHash, nonce, fee, expiryHeight, sender, signers: keys, actions, memo });
   }

@@ -61,13 +61,17 @@ export class NodeLink {
   /** Reads the chain, unless that was done after the time `since`. */
   async readChain(since = Infinity): Promise<Chain> {
     if (this.#chainReadAt > since) return this.chain;
+
     const startedAt = performance.now();
     const chain = await this.#request((options) => this.client.chain(options));
+
     // The stored payments are valid only on the chain that they were signed for.
     if (chain.chainId !== this.chain.chainId) throw new FormatError(`the node now serves chain ${chain.chainId}`);
     if (chain.genesisHash !== this.chain.genesisHash) throw new FormatError('the node now has another genesis');
+
     this.#chainReadAt = startedAt;
-    return (this.chain = chain);
+    this.chain = chain;
+    return chain;
   }
 
   /** Submits versions in as few requests as possible. */

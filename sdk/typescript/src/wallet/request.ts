@@ -62,7 +62,8 @@ function checkRecipient(to: Address | string): Address {
 export function readPayment(request: PaymentRequest, keyring: Keyring): Draft | Refusal {
   const { to, amount, asset = COIN, memo, fee } = request;
   return orRefusal(() => {
-    const [party, recipient] = [keyring.account.address, checkRecipient(to)];
+    const party = keyring.account.address;
+    const recipient = checkRecipient(to);
     const actions: Action[] = [
       { kind: 'Pay', party, asset: checkAsset(asset), recipient, amount: checkU64(amount, 'amount') },
     ];
@@ -77,6 +78,7 @@ export function readActions(request: ExecuteRequest, keyring: Keyring, chain: Ch
     for (const action of actions) if ('recipient' in action) checkRecipient(action.recipient);
     const signers = keyring.signersFor(actions, coSigners);
     const keys = signers.map(({ publicKey }) => new Address(publicKey));
+
     // Encoding and decoding checks every rule, and copies the caller's objects.
     const terms = { ...chain, sender: keyring.sender.address, nonce: 0n, fee: fee ?? 0n, expiryHeight: 1n };
     return { order: orderOf(prepareAtomic({ ...terms, signers: keys, actions, memo })), signers, fee };

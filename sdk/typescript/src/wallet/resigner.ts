@@ -26,11 +26,15 @@ export class Resigner {
   /** Returns the draft for signing a rejected version again, if the wallet has the keys and may use them. */
   async redraft(record: SignedRecord, version: Version, response: Response): Promise<Draft | undefined> {
     if (!OUTDATED.includes(response)) return undefined;
+
     const old = decodeVersion(version);
     // Any stored transaction can be labeled as a cancellation, so its content is never copied.
     const draft = version.cancels === undefined ? this.#payment(record, old, response) : this.#cancellation();
     if (!draft || response !== 'Unauthorized') return draft;
-    if (among(draft.signers, old.signers).length === draft.signers.length) return undefined;
+
+    // The node has rejected the last keys, so only other keys that the account accepts can help.
+    const hasNewKeys = among(draft.signers, old.signers).length !== draft.signers.length;
+    if (!hasNewKeys) return undefined;
     const { keys, threshold } = await this.#keysOf(record.sender);
     return among(draft.signers, keys).length < threshold ? undefined : draft;
   }
@@ -39,16 +43,24 @@ export class Resigner {
   #payment(record: SignedRecord, old: Transaction, response: Response): Draft | undefined {
     const { keyring, store } = this.context;
     if ('body' in old) return undefined;
+
     this.#drafts ??= new Map(this.calls.flatMap(({ id, draft }) => (draft ? [[id, draft]] : [])));
     const request = record.account === keyring.account.hex ? this.#drafts.get(record.id) : undefined;
-    const [order, first] = [orderOf(old), versionAt(record, 0)];
-    const fee = record.fixedFee || request?.fee !== undefined ? old.fee : undefined;
-    const same = response === 'Unauthorized' ? undefined : keyring.sameSigners(old, request?.signers ?? []);
+    const order = orderOf(old);
+    const first = versionAt(record, 0);
+    const hasFixedFee = record.fixedFee || request?.fee !== undefined;
+    const fee = hasFixedFee ? old.fee : undefined;
+
+    // The keys of the old version can repeat their own signatures.
+    const oldSigners = response === 'Unauthorized' ? undefined : keyring.sameSigners(old, request?.signers ?? []);
     if (!store.isShared) {
-      const signers = same ?? keyring.ownSigners(order) ?? request?.signers;
+      const signers = oldSigners ?? keyring.ownSigners(order) ?? request?.signers;
       return signers && { order, signers, fee };
     }
-    if (same && isSameOrder(order, first) && this.#isSignedFor(record, old)) return { order, signers: same, fee };
+
+    if (oldSigners && isSameOrder(order, first) && this.#isSignedFor(record, old)) {
+      return { order, signers: oldSigners, fee };
+    }
     return request && isSameOrder(request.order, first) ? request : undefined;
   }
 
@@ -65,11 +77,12 @@ export class Resigner {
 
   /** Returns nothing unless the chain confirms the rejection, so that a faulty node cannot make a record grow. */
   async renew(record: SignedRecord, old: Version, response: Response, draft: Draft): Promise<SignedRecord | undefined> {
-    const { finalizedHeight, minimumFee } = await (this.#chain ??= this.context.node.readChain());
+    const { finalizedHeight, minimumFee } = await this.#readChain();
     const { expiryHeight, fee } = decodeVersion(old);
     if (response === 'Expired' && finalizedHeight < expiryHeight) return undefined;
     if (response === 'ExpiryTooFar' && expiryHeight <= finalizedHeight + BigInt(EXPIRY_BLOCKS)) return undefined;
     if (response === 'FeeTooLow' && fee >= minimumFee) return undefined;
+
     this.context.logger.info(`signing payment "${record.id}" again after ${response}`);
     return this.#add(record, draft, old.cancels);
   }
@@ -82,18 +95,27 @@ export class Resigner {
 
   /** Moves a payment to the next nonce. It is stored alone: a skipped update among several would leave a gap. */
   async renumber(record: SignedRecord, draft: Draft): Promise<void> {
-    const { node, store, logger } = this.context;
-    await (this.#chain ??= node.readChain());
+    const { store, logger } = this.context;
+    await this.#readChain();
     const account = await this.#accountOf(record.sender);
     const nonce = nextNonce(await store.position(record.sender, account.nonce), account);
+
     logger.info(`payment "${record.id}" has lost nonce ${record.nonce}; signing it with nonce ${nonce}`);
-    await store.update([await this.#add({ ...record, nonce, versions: [] }, draft, undefined)]);
+    const moved = await this.#add({ ...record, nonce, versions: [] }, draft, undefined);
+    await store.update([moved]);
+  }
+
+  #readChain(): Promise<Chain> {
+    this.#chain ??= this.context.node.readChain();
+    return this.#chain;
   }
 
   async #add(record: SignedRecord, draft: Draft, cancels: string | undefined): Promise<SignedRecord> {
-    const [{ keyring }, { chain }] = [this.context, this.context.node];
+    const { keyring, node } = this.context;
+    const { chain } = node;
     const transaction = await keyring.sign(draft, chain, record.nonce);
     if (cancels !== undefined) return { ...record, cost: 0n, versions: [...record.versions, { transaction, cancels }] };
+
     const cost = costOf(draft.order, keyring.sender.address, draft.fee ?? chain.minimumFee);
     return { ...record, cost, versions: [...record.versions, { transaction }] };
   }

@@ -44,8 +44,11 @@ export class Round {
     const first = records.find((record) => !isPast(responseOf(this.#newest(record))));
     this.blocker = first && blockerOf(first, this.#newest(first));
     const unclear = await this.#advance(records, first);
+
+    // An older version may have used the nonce of these records.
     this.#results = await node.submit(unclear.flatMap(({ versions }) => versions));
     await this.#advance(unclear, undefined);
+
     for (const [record, draft] of this.#superseded) {
       await this.#resigner.renumber(record, draft);
       this.hasProgress = true;
@@ -61,9 +64,12 @@ export class Round {
     const results = await mapConcurrently(records, (record) =>
       this.#step(record, record === first).catch((error: unknown) => {
         // A signer's failure must not hold back the outcomes of lower nonces.
-        if (record === first) [this.blocker, this.isBlocked] = [failureOf(record, error), !isTransient(error)];
+        if (record !== first) return;
+        this.blocker = failureOf(record, error);
+        this.isBlocked = !isTransient(error);
       }),
     );
+
     const changes = results.filter((result) => typeof result === 'object');
     if (changes.length > 0) await this.context.store.update(changes);
     this.hasProgress ||= changes.length > 0;
@@ -71,22 +77,20 @@ export class Round {
   }
 
   async #step(record: SignedRecord, isFirst: boolean): Promise<SignedRecord | 'AskAll' | undefined> {
-    const [newest, rejection] = [versionAt(record, -1), blockerOf(record, this.#newest(record))];
+    const newest = versionAt(record, -1);
+    const rejection = blockerOf(record, this.#newest(record));
     const response = responseOf(this.#newest(record));
     const results = record.versions.map((version) => this.#results.get(version));
     const draft = await this.#resigner.redraft(record, newest, response);
     const step = decide(results.map(responseOf), { isFirst, ...situationOf(newest, draft) });
+
     switch (step) {
       case 'Resend':
         return undefined;
       case 'AskAll':
         return step;
       case 'Superseded':
-        if (!this.context.trustNode || !draft || record.versions.some(({ cancels }) => cancels !== undefined)) {
-          return withOutcome(record, SUPERSEDED);
-        }
-        this.#superseded.set(record, draft);
-        return undefined;
+        return this.#supersede(record, draft);
       case 'Unknown':
         this.context.logger.warn(`the node cannot tell whether payment "${record.id}" has used nonce ${record.nonce}`);
         return { ...record, open: false };
@@ -104,6 +108,15 @@ export class Round {
         return finalized(record, step, results[step] as Receipt);
     }
   }
+
+  /** Ends a payment whose nonce another transaction has used or, if the node is trusted, queues it for a new nonce. */
+  #supersede(record: SignedRecord, draft: Draft | undefined): SignedRecord | undefined {
+    const wasCanceled = record.versions.some(({ cancels }) => cancels !== undefined);
+    if (!this.context.trustNode || !draft || wasCanceled) return withOutcome(record, SUPERSEDED);
+
+    this.#superseded.set(record, draft);
+    return undefined;
+  }
 }
 
 export function situationOf({ cancels }: Version, draft: Draft | undefined): Omit<Situation, 'isFirst'> {
@@ -112,7 +125,9 @@ export function situationOf({ cancels }: Version, draft: Draft | undefined): Omi
 
 function finalized(record: SignedRecord, version: number, receipt: Receipt): SignedRecord {
   const outcome = outcomeOf(record, version, receipt);
-  if (outcome.reason !== undefined || versionAt(record, -1).cancels === undefined) return withOutcome(record, outcome);
+  const wasCanceledTooLate = outcome.reason === undefined && versionAt(record, -1).cancels !== undefined;
+  if (!wasCanceledTooLate) return withOutcome(record, outcome);
+
   // A journal does not record this outcome, so a restored chain receives the newest version.
   return withOutcome({ ...record, versions: [...record.versions, versionAt(record, version)] }, outcome);
 }
@@ -120,6 +135,7 @@ function finalized(record: SignedRecord, version: number, receipt: Receipt): Sig
 function outcomeOf(record: SignedRecord, version: number, { height, index, failure, failedAction }: Receipt): Outcome {
   const { cancels } = versionAt(record, version);
   if (cancels !== undefined) return { reason: cancels, detail: `a cancellation used its nonce in block ${height}` };
+
   const place = { version, height: String(height), index };
   if (failure === undefined) return place;
   const subject = failedAction === undefined ? 'it' : `action ${failedAction}`;

@@ -23,6 +23,8 @@ import { readActions, readPayment } from './request.js';
 import type { ExecuteRequest, PaymentRequest, Refusal, RequestTerms } from './request.js';
 import { statusOf, type PaymentStatus } from './status.js';
 
+const GENERATED_ID_BYTES = 16;
+
 export interface WalletOptions {
   client: Client;
   /** As many signers as the account's threshold requires. All of them sign every payment. */
@@ -53,13 +55,17 @@ export class Wallet {
   static async open(options: WalletOptions): Promise<Wallet> {
     const { client, trustNode = false } = options;
     if (typeof options.store === 'string') throw new FormatError('store must be the result of openStore(location)');
+
     const closing = new AbortController();
     const closed = closing.signal;
     const keyring = new Keyring(new Party(options.signer, options.account), options.sponsor, closed);
+
     const chain = await client.chain();
     const sender = await client.account(keyring.sender.address);
     const store = await acquireStore(options, { account: keyring.account.address, sender: sender.address, chain });
-    const [node, logger] = [new NodeLink(client, chain, closed), guarded(options.logger)];
+
+    const node = new NodeLink(client, chain, closed);
+    const logger = guarded(options.logger);
     return new Wallet({ node, store, keyring, calls: new Calls(), logger, trustNode, closed }, closing, sender);
   }
 
@@ -103,6 +109,7 @@ export class Wallet {
     const { store, keyring, calls, closed } = this.#context;
     this.#checkId(id);
     closed.throwIfAborted();
+
     const [record] = await store.get(keyring.account.hex, [id]);
     const isDelivered = record?.open && record.sender === keyring.sender.hex;
     return record && statusOf(record, isDelivered ? calls.blockerOf(record.nonce) : undefined);
@@ -113,14 +120,17 @@ export class Wallet {
     const { calls, closed, store } = this.#context;
     this.#closing.abort(new BizraError('the wallet is closed'));
     calls.failAll(closed.reason);
-    return (this.#closed ??= Promise.all([this.#intake.stopped(), this.#delivery.stopped]).then(() => store.release()));
+
+    this.#closed ??= Promise.all([this.#intake.stopped(), this.#delivery.stopped]).then(() => store.release());
+    return this.#closed;
   }
 
   async #request({ id, signal }: RequestTerms, intent: Draft | Refusal): Promise<Receipt> {
     if (id !== undefined) return resultOf(await this.#call(id, intent, signal));
+
     // A caller learns a generated ID only from `OutcomeUnknown`, so it cannot ask for these outcomes again.
     if ('reason' in intent) throw new NotApplied(intent.reason, intent.detail);
-    const record = await this.#call(toHex(randomBytes(16)), intent, signal);
+    const record = await this.#call(toHex(randomBytes(GENERATED_ID_BYTES)), intent, signal);
     this.#context.store.forget?.(record.id);
     return resultOf(record);
   }
