@@ -100,15 +100,23 @@ impl Block {
     /// version (H1, E1, D3, P1, V7). This checks neither the parent nor whether the checkpoint, the boundary and the
     /// equivocation reports are true.
     pub fn is_well_formed(&self, cutoff: Height, protocol: Protocol) -> bool {
-        let mut sorted = self.batches.clone();
-        sorted.sort_unstable();
-        let named = self.checkpoint.height;
-        self.height > named
-            && named.0.is_multiple_of(CHECKPOINT_INTERVAL)
-            && (self.batches.is_empty() || self.may_order())
-            && self.boundary.is_some() == (named >= cutoff)
+        let checkpoint = self.checkpoint.height;
+        let ends_epoch = checkpoint >= cutoff;
+
+        self.height > checkpoint
+            && checkpoint.0.is_multiple_of(CHECKPOINT_INTERVAL)
+            && self.boundary.is_some() == ends_epoch
             && self.signals >= protocol.version()
             && self.equivocations_fit(protocol)
+            && self.batches_fit()
+    }
+
+    /// H1, D3: the block may order its batches, their number is within the limit, and none is listed twice.
+    fn batches_fit(&self) -> bool {
+        let mut sorted = self.batches.clone();
+        sorted.sort_unstable();
+
+        (self.batches.is_empty() || self.may_order())
             && self.batches.len() <= BATCHES_PER_BLOCK_MAX
             && sorted.windows(2).all(|pair| pair[0] != pair[1])
     }
@@ -117,12 +125,14 @@ impl Block {
     /// one for each validator and epoch.
     fn equivocations_fit(&self, protocol: Protocol) -> bool {
         let oldest = self.epoch.0.saturating_sub(EQUIVOCATION_EPOCHS);
+        let reportable = oldest..=self.epoch.0;
+
         self.equivocations.len() <= protocol.rules().equivocations_max
             && self.equivocations.is_sorted_by(|left, right| left.of() < right.of())
             && self
                 .equivocations
                 .iter()
-                .all(|report| report.is_well_formed() && (oldest..=self.epoch.0).contains(&report.of().0.0))
+                .all(|report| report.is_well_formed() && reportable.contains(&report.first.vote.epoch.0))
     }
 
     /// Returns true if this block and `ancestor` report the same validator for the same epoch (V7).
@@ -138,17 +148,20 @@ impl Block {
     /// Returns true if the block may directly follow `parent`. Heights and the views of an epoch increase, and time
     /// never decreases. No checkpoint may be skipped, so that every receipt is covered by a root in some header.
     pub fn follows(&self, parent: &Self) -> bool {
-        let (before, now) = (&parent.checkpoint, &self.checkpoint);
-        self.height == parent.height.next()
-            && (self.view > parent.view || self.epoch != parent.epoch)
-            && (self.time_milliseconds >= parent.time_milliseconds || planted(Bug::TimeNotMonotone))
-            && (before == now || before.height.0.checked_add(CHECKPOINT_INTERVAL) == Some(now.height.0))
+        let view_advances = self.view > parent.view || self.epoch != parent.epoch;
+        let time_is_monotonic = self.time_milliseconds >= parent.time_milliseconds || planted(Bug::TimeNotMonotone);
+        let next_checkpoint = parent.checkpoint.height.0.checked_add(CHECKPOINT_INTERVAL);
+        let checkpoint_follows =
+            self.checkpoint == parent.checkpoint || next_checkpoint == Some(self.checkpoint.height.0);
+
+        self.height == parent.height.next() && view_advances && time_is_monotonic && checkpoint_follows
     }
 
     /// Returns the block's identifier: SHA-256 over the fixed layout of all its fields.
     pub fn digest(&self) -> Digest {
         let mut hash = Sha256::new();
         hash.update(BLOCK_DOMAIN);
+
         hash.update(self.epoch.0.to_be_bytes());
         hash.update(self.height.0.to_be_bytes());
         hash.update(self.parent.0);
@@ -156,19 +169,23 @@ impl Block {
         hash.update(self.proposer.0.to_be_bytes());
         hash.update(self.signals.0.to_be_bytes());
         hash.update(self.time_milliseconds.to_be_bytes());
+
         hash.update(self.checkpoint.height.0.to_be_bytes());
         hash.update(self.checkpoint.state.0);
         hash.update(self.checkpoint.receipts.0);
+
         hash.update([u8::from(self.boundary.is_some())]);
         if let Some(boundary) = &self.boundary {
             hash.update(boundary.validators.0);
             hash.update(boundary.snapshot.0);
             hash.update(boundary.version.0.to_be_bytes());
         }
+
         hash.update((self.batches.len() as u64).to_be_bytes());
         for batch in &self.batches {
             hash.update(batch.0);
         }
+
         hash.update((self.equivocations.len() as u64).to_be_bytes());
         for signed in self.equivocations.iter().flat_map(|report| [report.first, report.second]) {
             hash.update(signed.signer.0.to_be_bytes());
@@ -178,6 +195,7 @@ impl Block {
             hash.update(signed.vote.digest.0);
             hash.update(signed.signature.0);
         }
+
         Digest(hash.finalize().into())
     }
 }

@@ -53,8 +53,13 @@ const FULL_TIMEOUT_TURN: u32 = 64;
 const SUSPECTED_FACTOR: u64 = 3;
 const SUSPECTED_DIVISOR_MAX: u64 = 16;
 
+/// Until a view duration is known, a suspected leader's timeout is the base timeout divided by this number.
+const SUSPECTED_DIVISOR_FIRST: u64 = 4;
+
 /// The length, in views, of the moving average of view durations.
 const AVERAGE_VIEWS: u64 = 8;
+
+const MICROSECONDS_PER_MILLISECOND: u64 = 1_000;
 
 /// The local state from which view timeouts are computed.
 #[derive(Clone, Debug, Default)]
@@ -134,9 +139,11 @@ impl Pacing {
     /// Records the time from the start of a view's timer to its notarization, for a view in which this node did not
     /// time out.
     pub(crate) fn record_view_duration(&mut self, milliseconds: u64) {
-        let took = milliseconds.saturating_mul(1_000);
-        self.usual =
-            Some(self.usual.map_or(took, |usual| (usual.saturating_mul(AVERAGE_VIEWS - 1) + took) / AVERAGE_VIEWS));
+        let took = milliseconds.saturating_mul(MICROSECONDS_PER_MILLISECOND);
+        self.usual = Some(match self.usual {
+            Some(usual) => (usual.saturating_mul(AVERAGE_VIEWS - 1) + took) / AVERAGE_VIEWS,
+            None => took,
+        });
     }
 
     pub(crate) fn block_finalized(&mut self) {
@@ -156,8 +163,9 @@ impl Pacing {
     }
 
     fn suspected_timeout(&self, base: u64) -> u64 {
-        let Some(usual) = self.usual else { return base / 4 };
-        (SUSPECTED_FACTOR.saturating_mul(usual) / 1_000).clamp(base / SUSPECTED_DIVISOR_MAX, base)
+        let Some(usual) = self.usual else { return base / SUSPECTED_DIVISOR_FIRST };
+        let timeout = SUSPECTED_FACTOR.saturating_mul(usual) / MICROSECONDS_PER_MILLISECOND;
+        timeout.clamp(base / SUSPECTED_DIVISOR_MAX, base)
     }
 }
 

@@ -45,25 +45,28 @@ impl Proposal {
     /// Returns true if the view, the parent view, the justification and the block are consistent. This checks neither
     /// the signatures nor the parent block, which may not be known yet.
     pub fn is_well_formed(&self, epoch: Epoch, cutoff: Height, validators: &ValidatorSet, protocol: Protocol) -> bool {
-        let justified = match &self.justification {
-            None => self.parent_view == View(0),
-            Some(certificate) => {
-                certificate.view() == self.parent_view
-                    && matches!(certificate.vote.kind, VoteKind::Notarize | VoteKind::Finalize)
-                    && (certificate.vote.digest == self.block.parent
-                        || self.is_repeated()
-                        || planted(Bug::ParentUnchecked))
-                    && certificate.is_well_formed(epoch, validators)
-            }
-        };
-        // P1, T2: the version signal and the view must be those of the proposing leader. A repeated boundary carries
-        // those of its first proposer, and its notarization shows that they were checked then.
-        let own =
-            self.is_repeated() || (validators.leader(self.view) == self.block.proposer && self.view == self.block.view);
-        justified
-            && own
+        self.is_justified(epoch, validators)
+            && self.names_its_leader(validators)
             && self.block.epoch == epoch
             && self.parent_view < self.view
             && self.block.is_well_formed(cutoff, protocol)
+    }
+
+    /// Returns true if the justification certifies the parent, or the repeated block, in the parent view.
+    fn is_justified(&self, epoch: Epoch, validators: &ValidatorSet) -> bool {
+        let Some(certificate) = &self.justification else {
+            return self.parent_view == View(0);
+        };
+
+        certificate.view() == self.parent_view
+            && matches!(certificate.vote.kind, VoteKind::Notarize | VoteKind::Finalize)
+            && (certificate.vote.digest == self.block.parent || self.is_repeated() || planted(Bug::ParentUnchecked))
+            && certificate.is_well_formed(epoch, validators)
+    }
+
+    /// P1, T2: the version signal and the view must be those of the proposing leader. A repeated boundary carries those
+    /// of its first proposer, and its notarization shows that they were checked then.
+    fn names_its_leader(&self, validators: &ValidatorSet) -> bool {
+        self.is_repeated() || (validators.leader(self.view) == self.block.proposer && self.view == self.block.view)
     }
 }

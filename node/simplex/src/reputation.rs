@@ -54,7 +54,9 @@ impl Reputation {
     /// reputation, plus a bonus if no turn was missed.
     #[must_use]
     pub fn after(self, turns: Turns) -> Self {
-        let (led, missed) = (u128::from(turns.led), u128::from(turns.missed));
+        let led = u128::from(turns.led);
+        let missed = u128::from(turns.missed);
+
         let earned = PRIOR_TURNS * u128::from(self.0) + led * u128::from(Self::FULL.0);
         let share = (earned / (PRIOR_TURNS + led + missed)) as u16;
         let regained = if missed == 0 { RECOVERY_BONUS } else { 0 };

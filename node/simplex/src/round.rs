@@ -72,6 +72,7 @@ impl Round {
         if let Some(known) = conflict {
             return if self.accused.insert(vote.signer) { Counted::Conflict(known) } else { Counted::Known };
         }
+
         let key = (vote.vote.kind, vote.signer);
         match self.votes.insert(key, (vote.vote.digest, vote.signature)) {
             Some(_) => Counted::Known,
@@ -81,15 +82,22 @@ impl Round {
 
     /// Returns a certificate for `vote` if the counted votes form a quorum for it.
     pub(crate) fn quorum(&self, vote: Vote, validators: &ValidatorSet) -> Option<Certificate> {
-        let equal = || {
-            let range = (vote.kind, ValidatorIndex(0))..=(vote.kind, ValidatorIndex(u16::MAX));
-            let equal = self.votes.range(range).filter(|(_, (digest, _))| *digest == vote.digest);
-            equal.map(|(&(_, signer), &(_, signature))| (signer, signature))
+        let counted = || {
+            let duplicates = self.signatures(vote).filter(|_| planted(Bug::VoterCountedTwice));
+            self.signatures(vote).chain(duplicates)
         };
-        let counted = || equal().chain(equal().filter(|_| planted(Bug::VoterCountedTwice)));
-        validators
-            .is_quorum(counted().map(|(signer, _)| signer))
-            .then(|| Certificate { vote, signatures: counted().collect() })
+
+        let is_quorum = validators.is_quorum(counted().map(|(signer, _)| signer));
+        is_quorum.then(|| Certificate { vote, signatures: counted().collect() })
+    }
+
+    /// Returns the counted signatures of exactly this vote, in ascending order of signers.
+    fn signatures(&self, vote: Vote) -> impl Iterator<Item = (ValidatorIndex, Signature)> {
+        let of_kind = (vote.kind, ValidatorIndex(0))..=(vote.kind, ValidatorIndex(u16::MAX));
+        self.votes
+            .range(of_kind)
+            .filter(move |(_, (digest, _))| *digest == vote.digest)
+            .map(|(&(_, signer), &(_, signature))| (signer, signature))
     }
 
     /// The certificate of a kind, if held.

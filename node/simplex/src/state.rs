@@ -1,10 +1,10 @@
 //! The state of the core and its single entry point, [`State::step`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::block::Block;
 use crate::certificate::Certificate;
-use crate::event::{Effect, Event, Message, Record, Token, Verdict};
+use crate::event::{Effect, Event, Message, Record, Token, Verdict, Want};
 use crate::pacing::{Pace, Pacing, Timing};
 use crate::planted::{Bug, planted};
 use crate::proposal::Proposal;
@@ -62,7 +62,7 @@ impl Config {
 
     /// E6: returns false for a block above the restart block, or for a different block at the same height.
     pub(crate) fn may_finalize(&self, height: Height, digest: Digest) -> bool {
-        self.restarted_at.is_none_or(|(last, of)| height < last || digest == of)
+        self.restarted_at.is_none_or(|(last_height, last_digest)| height < last_height || digest == last_digest)
     }
 
     /// Returns true if the certificate makes its block final. It is either a finalization, or the notarization of the
@@ -84,9 +84,11 @@ pub struct State {
     pub(crate) safety: Safety,
     pub(crate) signing_allowed: bool,
     /// Recorded votes that have not been resent since startup.
-    pub(crate) unsaid: Vec<Vote>,
+    pub(crate) unsent_votes: Vec<Vote>,
     pub(crate) view: View,
+    /// When the current view was entered.
     pub(crate) entered: Millis,
+    /// Since when batches have been waiting to be ordered.
     pub(crate) work_since: Option<Millis>,
     pub(crate) much_work: bool,
     pub(crate) pace: Pace,
@@ -95,7 +97,7 @@ pub struct State {
     pub(crate) pacing: Pacing,
     pub(crate) next_resend: Millis,
     pub(crate) timer: Option<Millis>,
-    pub(crate) wanted: std::collections::BTreeSet<crate::event::Want>,
+    pub(crate) wanted: BTreeSet<Want>,
     pending: BTreeMap<Token, Pending>,
     next_token: u64,
     pub(crate) now: Millis,
@@ -133,7 +135,7 @@ impl State {
             rounds: BTreeMap::new(),
             safety,
             signing_allowed: false,
-            unsaid: Vec::new(),
+            unsent_votes: Vec::new(),
             view: View(0),
             entered: Millis(0),
             work_since: None,
@@ -144,25 +146,30 @@ impl State {
             pacing: Pacing::default(),
             next_resend: Millis(0),
             timer: None,
-            wanted: std::collections::BTreeSet::new(),
+            wanted: BTreeSet::new(),
             pending: BTreeMap::new(),
             next_token: 0,
             now: Millis(0),
             effects: Vec::new(),
         };
+
         for record in records {
-            match record {
-                Record::Block(block) => {
-                    state.tree.insert(block.digest(), block);
-                }
-                Record::Certificate(certificate) => {
-                    if certificate.vote.epoch == state.config.epoch && certificate.view() > state.tree.anchor.view {
-                        state.rounds.entry(certificate.view()).or_default().hold(certificate);
-                    }
+            state.restore(record);
+        }
+        state
+    }
+
+    fn restore(&mut self, record: Record) {
+        match record {
+            Record::Block(block) => {
+                self.tree.insert(block.digest(), block);
+            }
+            Record::Certificate(certificate) => {
+                if certificate.vote.epoch == self.config.epoch && certificate.view() > self.tree.anchor.view {
+                    self.rounds.entry(certificate.view()).or_default().hold(certificate);
                 }
             }
         }
-        state
     }
 
     /// Carries over the previous epoch's suspected leaders and view durations (T3). `index` maps a validator of that
@@ -174,8 +181,9 @@ impl State {
     /// The leader of the current view, if its last one was nullified and it has not proposed yet.
     pub fn suspected_leader(&self) -> Option<ValidatorIndex> {
         let leader = self.config.validators.leader(self.view);
-        let proposed = self.rounds.get(&self.view).is_some_and(|round| round.proposal.is_some());
-        Some(leader).filter(|leader| !proposed && self.config.me != Some(*leader) && self.pacing.suspects(*leader))
+        let has_proposed = self.proposed(self.view).is_some();
+        let is_me = self.config.me == Some(leader);
+        (!has_proposed && !is_me && self.pacing.suspects(leader)).then_some(leader)
     }
 
     /// Current view.
@@ -251,8 +259,7 @@ impl State {
     /// Returns the unfinalized blocks from the anchor to the best block to build on. The driver uses them to see which
     /// batches are already being ordered.
     pub fn best_chain(&mut self) -> Vec<Block> {
-        let tip = self.rounds.values().rev().find_map(|round| round.justification().map(|c| c.vote.digest));
-        match tip.map(|digest| self.tree.path(digest)) {
+        match self.highest_certified().map(|digest| self.tree.path(digest)) {
             Some(Path::Complete(blocks)) => blocks,
             _ => Vec::new(),
         }
@@ -260,8 +267,12 @@ impl State {
 
     /// Returns a value that changes whenever [`Self::best_chain`] may have changed.
     pub fn best_tip(&self) -> BestTip {
-        let tip = self.rounds.values().rev().find_map(|round| round.justification().map(|c| c.vote.digest));
-        (self.tree.anchor.digest, tip, self.tree.len())
+        (self.tree.anchor.digest, self.highest_certified(), self.tree.len())
+    }
+
+    /// Returns the block of the highest view with a notarization or finalization, above the anchor.
+    fn highest_certified(&self) -> Option<Digest> {
+        self.rounds.values().rev().find_map(Round::justification).map(|certificate| certificate.vote.digest)
     }
 
     /// Returns the number of blocks visited since startup in searches for a path to the anchor. It grows with the
@@ -275,6 +286,7 @@ impl State {
     /// the latest time seen.
     pub fn step(&mut self, now: Millis, event: Event) -> Vec<Effect> {
         self.now = self.now.max(now);
+
         match event {
             Event::Started => self.start(),
             Event::Tick => self.timer = None,
@@ -298,31 +310,27 @@ impl State {
             Event::MuchWork(much) => self.much_work = much,
             Event::Pace(pace) => self.pace = pace,
             Event::Built { view, parent, batches, time_milliseconds, checkpoint, boundary, equivocations } => {
-                let (epoch, signals, proposer) =
-                    (self.config.epoch, self.config.signals, self.config.me.unwrap_or(ValidatorIndex(0)));
-                // `built` derives the height from the parent.
-                let height = Height(0);
-                self.built(
+                let block = Block {
+                    epoch: self.config.epoch,
+                    // `built` derives the height from the parent.
+                    height: Height(0),
+                    parent,
                     view,
-                    Block {
-                        epoch,
-                        height,
-                        parent,
-                        view,
-                        proposer,
-                        signals,
-                        time_milliseconds,
-                        checkpoint,
-                        boundary,
-                        batches,
-                        equivocations,
-                    },
-                );
+                    proposer: self.config.me.unwrap_or(ValidatorIndex(0)),
+                    signals: self.config.signals,
+                    time_milliseconds,
+                    checkpoint,
+                    boundary,
+                    batches,
+                    equivocations,
+                };
+                self.built(view, block);
             }
             Event::Checked(digest, verdict) => self.tree.set_verdict(digest, verdict),
             Event::Fetched(block) => self.fetched(block),
             Event::Range(blocks, certificate) => self.range(blocks, certificate),
         }
+
         self.advance();
         std::mem::take(&mut self.effects)
     }
@@ -331,16 +339,16 @@ impl State {
         self.entered = self.now;
         self.last_proposal = self.now;
         self.next_resend = self.now;
-        let highest = self.rounds.keys().next_back().copied().unwrap_or_default().max(self.tree.anchor.view);
+        let highest = self.highest_view_kept().max(self.tree.anchor.view);
         self.view = highest.next();
     }
 
-    /// S5.
+    /// S5: a validator signs from now on.
     fn allow_signing(&mut self) {
         self.signing_allowed = self.config.me.is_some();
         // R3: resend the recorded votes, now and at every resend interval.
         self.next_resend = self.now;
-        self.unsaid = self.own_votes();
+        self.unsent_votes = self.own_votes();
     }
 
     /// Returns this node's votes above the last finalized block.
@@ -369,56 +377,62 @@ impl State {
     }
 
     fn receive(&mut self, message: Message) {
-        let epoch = self.config.epoch;
         match message {
-            // V4, as far as it can be checked from the proposal alone, and R4.
-            Message::Proposal(proposal) => {
-                let leader = self.config.validators.leader(proposal.view);
-                let signed = proposal.signed_vote(leader);
-                let wanted = self.in_window(proposal.view)
-                    && self.is_height_reachable(&proposal)
-                    && proposal.is_well_formed(
-                        epoch,
-                        self.config.cutoff,
-                        &self.config.validators,
-                        self.config.protocol,
-                    )
-                    && self.rounds.get(&proposal.view).is_none_or(|round| {
-                        // A duplicate proposal is ignored. A different proposal for the same view is evidence.
-                        round.proposed != Some(signed.vote.digest) && round.wants(&signed)
-                    });
-                if wanted {
-                    let mut checks = vec![signed];
-                    if let Some(certificate) = &proposal.justification
-                        && !self.holds(certificate)
-                    {
-                        checks.extend(certificate.votes());
-                    }
-                    checks.retain(|_| !planted(Bug::ProposalSignatureUnchecked));
-                    self.verify(Pending::Proposal(proposal), checks);
-                }
-            }
-            // R4: the vote must be new, from a validator, and within the window. A second, different vote is also
-            // verified, because it is evidence (V6).
-            Message::Vote(vote) => {
-                let known_signer = self.config.validators.power(vote.signer).is_some();
-                let right_form = vote.vote.epoch == epoch
-                    && vote.vote.kind != VoteKind::Propose
-                    && (vote.vote.kind != VoteKind::Nullify || vote.vote.digest == Digest::default());
-                let new = self.rounds.get(&vote.vote.view).is_none_or(|round| round.wants(&vote));
-                if known_signer && right_form && new && self.in_window(vote.vote.view) {
-                    let checks = if planted(Bug::VoteSignatureUnchecked) { Vec::new() } else { vec![vote] };
-                    self.verify(Pending::Vote(vote), checks);
-                }
-            }
-            // R1: only the first certificate of each kind and view is verified.
-            Message::Certificate(certificate) => {
-                if self.wants_certificate(&certificate) {
-                    let checks =
-                        certificate.votes().filter(|_| !planted(Bug::CertificateSignaturesUnchecked)).collect();
-                    self.verify(Pending::Certificate(certificate), checks);
-                }
-            }
+            Message::Proposal(proposal) => self.receive_proposal(proposal),
+            Message::Vote(vote) => self.receive_vote(vote),
+            Message::Certificate(certificate) => self.receive_certificate(certificate),
+        }
+    }
+
+    /// V4, as far as it can be checked from the proposal alone, and R4.
+    fn receive_proposal(&mut self, proposal: Proposal) {
+        let config = &self.config;
+        let signed = proposal.signed_vote(config.validators.leader(proposal.view));
+
+        let is_acceptable = self.in_window(proposal.view)
+            && self.is_height_reachable(&proposal)
+            && proposal.is_well_formed(config.epoch, config.cutoff, &config.validators, config.protocol);
+        if !is_acceptable {
+            return;
+        }
+
+        // A duplicate proposal is ignored. A different proposal for the same view is evidence.
+        let round = self.rounds.get(&proposal.view);
+        let is_new = round.is_none_or(|round| round.proposed != Some(signed.vote.digest) && round.wants(&signed));
+        if !is_new {
+            return;
+        }
+
+        let mut checks = vec![signed];
+        if let Some(certificate) = &proposal.justification
+            && !self.holds(certificate)
+        {
+            checks.extend(certificate.votes());
+        }
+        checks.retain(|_| !planted(Bug::ProposalSignatureUnchecked));
+        self.verify(Pending::Proposal(proposal), checks);
+    }
+
+    /// R4: the vote must be new, from a validator, and within the window. A second, different vote is also verified,
+    /// because it is evidence (V6).
+    fn receive_vote(&mut self, signed: SignedVote) {
+        let vote = signed.vote;
+        let is_from_validator = self.config.validators.power(signed.signer).is_some();
+        let is_well_formed =
+            vote.epoch == self.config.epoch && vote.kind != VoteKind::Propose && vote.has_valid_digest();
+        let is_new = self.rounds.get(&vote.view).is_none_or(|round| round.wants(&signed));
+
+        if is_from_validator && is_well_formed && is_new && self.in_window(vote.view) {
+            let checks = if planted(Bug::VoteSignatureUnchecked) { Vec::new() } else { vec![signed] };
+            self.verify(Pending::Vote(signed), checks);
+        }
+    }
+
+    /// R1: only the first certificate of each kind and view is verified.
+    fn receive_certificate(&mut self, certificate: Certificate) {
+        if self.wants_certificate(&certificate) {
+            let checks = certificate.votes().filter(|_| !planted(Bug::CertificateSignaturesUnchecked)).collect();
+            self.verify(Pending::Certificate(certificate), checks);
         }
     }
 
@@ -426,22 +440,22 @@ impl State {
         certificate.view() > self.tree.anchor.view
             && !self.is_over()
             && certificate.is_well_formed(self.config.epoch, &self.config.validators)
-            && self
-                .rounds
-                .get(&certificate.view())
-                .is_none_or(|round| round.certificate(certificate.vote.kind).is_none())
+            && self.held_certificate(&certificate.vote).is_none()
     }
 
+    /// Returns the held certificate of this vote's view and kind. It may be for another block.
+    fn held_certificate(&self, vote: &Vote) -> Option<&Certificate> {
+        self.rounds.get(&vote.view)?.certificate(vote.kind)
+    }
+
+    /// Returns true if what the certificate proves is already known, so that its signatures need no verification.
     fn holds(&self, certificate: &Certificate) -> bool {
         let anchor = &self.tree.anchor;
         let stale = certificate.view().next() < self.view && planted(Bug::StaleCertificate);
+        let is_of_anchor = certificate.view() == anchor.view && certificate.vote.digest == anchor.digest;
         stale
-            || (certificate.view() == anchor.view && certificate.vote.digest == anchor.digest)
-            || self
-                .rounds
-                .get(&certificate.view())
-                .and_then(|round| round.certificate(certificate.vote.kind))
-                .is_some_and(|held| held.vote == certificate.vote)
+            || is_of_anchor
+            || self.held_certificate(&certificate.vote).is_some_and(|held| held.vote == certificate.vote)
     }
 
     fn verify(&mut self, pending: Pending, checks: Vec<SignedVote>) {
@@ -476,15 +490,18 @@ impl State {
         if !self.in_window(proposal.view) {
             return;
         }
+
         let vote = proposal.signed_vote(self.config.validators.leader(proposal.view));
         self.count(&vote);
         if let Some(certificate) = proposal.justification.clone() {
             self.accept_certificate(certificate);
         }
+
         let digest = vote.vote.digest;
         if self.tree.len() < TREE_BLOCKS_MAX && self.tree.insert(digest, proposal.block.clone()) {
             self.effects.push(Effect::Persist(Record::Block(proposal.block.clone())));
         }
+
         let round = self.rounds.entry(proposal.view).or_default();
         if round.proposal.is_none() {
             self.last_proposal = self.now;
@@ -497,11 +514,13 @@ impl State {
         if !self.in_window(vote.vote.view) {
             return false;
         }
+
         let round = self.rounds.entry(vote.vote.view).or_default();
         let counted = round.count(vote);
         if counted == Counted::New {
             self.pacing.voted(vote.signer);
         }
+
         match counted {
             Counted::Known => {}
             // V6.
@@ -523,6 +542,7 @@ impl State {
         if certificate.view() <= self.tree.anchor.view || self.is_over() {
             return false;
         }
+
         let new = self.rounds.entry(certificate.view()).or_default().hold(certificate.clone());
         if new {
             if !planted(Bug::CertificateNotPersisted) {
@@ -538,6 +558,7 @@ impl State {
         if vote.vote.epoch != self.config.epoch {
             return;
         }
+
         if vote.vote.kind == VoteKind::Propose {
             self.publish_proposal(&vote);
         } else {
@@ -549,7 +570,7 @@ impl State {
     /// R4: accepts only blocks that were requested.
     fn fetched(&mut self, block: Block) {
         let digest = block.digest();
-        if self.wanted.remove(&crate::event::Want::Block(digest)) && self.tree.insert(digest, block.clone()) {
+        if self.wanted.remove(&Want::Block(digest)) && self.tree.insert(digest, block.clone()) {
             self.effects.push(Effect::Persist(Record::Block(block)));
         }
     }
@@ -558,23 +579,36 @@ impl State {
     /// afterward.
     fn range(&mut self, mut blocks: Vec<Block>, certificate: Certificate) {
         blocks.retain(|block| block.height > self.tree.anchor.height());
-        let mut parent = (self.tree.anchor.digest, self.tree.anchor.height());
-        for block in &blocks {
-            if block.parent != parent.0 || block.height != parent.1.next() || block.epoch != self.config.epoch {
-                return;
-            }
-            parent = (block.digest(), block.height);
-        }
-        let fits = !blocks.is_empty()
-            && self.config.may_finalize(parent.1, parent.0)
+        let Some((height, digest)) = self.linked_tip(&blocks) else { return };
+
+        let finalizes_tip = self.config.may_finalize(height, digest)
             && self.config.finalizes(&certificate)
-            && certificate.vote.digest == parent.0
+            && certificate.vote.digest == digest
             && certificate.view() > self.tree.anchor.view
             && certificate.is_well_formed(self.config.epoch, &self.config.validators);
-        if fits {
+        if finalizes_tip {
             let checks = certificate.votes().filter(|_| !planted(Bug::CatchUpUnchecked)).collect();
             self.verify(Pending::Range(blocks, certificate), checks);
         }
+    }
+
+    /// Returns the height and digest of the last block, if the blocks are of this epoch and extend the anchor.
+    fn linked_tip(&self, blocks: &[Block]) -> Option<(Height, Digest)> {
+        if blocks.is_empty() {
+            return None;
+        }
+
+        let mut height = self.tree.anchor.height();
+        let mut digest = self.tree.anchor.digest;
+        for block in blocks {
+            let is_child = block.parent == digest && block.height == height.next();
+            if !is_child || block.epoch != self.config.epoch {
+                return None;
+            }
+            height = block.height;
+            digest = block.digest();
+        }
+        Some((height, digest))
     }
 
     /// The verdict on a block, `Held` for the last finalized one.

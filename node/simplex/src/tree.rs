@@ -154,6 +154,7 @@ impl Tree {
             Reach::Missing(gap) => return Path::Missing(gap),
             Reach::Foreign => return Path::Foreign,
         }
+
         let mut blocks = Vec::new();
         let mut at = digest;
         while let Some(Entry { block, .. }) = self.entries.get(&at) {
@@ -180,6 +181,7 @@ impl Tree {
                 let below = lowest.and_then(|lowest| self.get(lowest)).map(|block| block.view);
                 break (Reach::Missing(Gap { digest: at, below }), lowest);
             };
+
             self.walked += 1;
             if *below == block.parent && !self.is_in_order(block) {
                 break (Reach::Foreign, Some(at));
@@ -187,14 +189,20 @@ impl Tree {
             passed.push(at);
             at = *below;
         };
+
         if let Some(lowest) = lowest {
-            for digest in passed.into_iter().filter(|digest| *digest != lowest) {
-                if let Some(entry) = self.entries.get_mut(&digest) {
-                    entry.below = lowest;
-                }
-            }
+            self.compress(passed, lowest);
         }
         reach
+    }
+
+    /// Points the shortcuts of the blocks that a search has passed at the lowest one.
+    fn compress(&mut self, passed: Vec<Digest>, lowest: Digest) {
+        for digest in passed.into_iter().filter(|digest| *digest != lowest) {
+            if let Some(entry) = self.entries.get_mut(&digest) {
+                entry.below = lowest;
+            }
+        }
     }
 
     /// Returns false if a block's height does not fit its parent. A block directly above the anchor's height must be a
@@ -210,8 +218,11 @@ impl Tree {
     pub(crate) fn advance(&mut self, anchor: Anchor) {
         let height = anchor.height();
         self.anchor = anchor;
+
         let settled = self.entries.extract_if(.., |_, entry| entry.block.height <= height);
         let settled: BTreeSet<Digest> = settled.map(|(digest, _)| digest).collect();
+
+        // A shortcut must not lead to a removed block.
         for entry in self.entries.values_mut().filter(|entry| settled.contains(&entry.below)) {
             entry.below = entry.block.parent;
         }

@@ -45,6 +45,7 @@ impl ValidatorSet {
         if !(1..=VALIDATORS_MAX).contains(&powers.len()) {
             return Err(ValidatorSetError::Count(powers.len()));
         }
+
         let mut total: u64 = 0;
         for (position, power) in powers.iter().enumerate() {
             if power.0 == 0 {
@@ -55,6 +56,7 @@ impl ValidatorSet {
                 .filter(|&sum| i64::try_from(sum).is_ok())
                 .ok_or(ValidatorSetError::TooMuchPower)?;
         }
+
         let weights = powers.iter().zip(&reputations);
         let weights = weights.map(|(power, reputation)| u128::from(power.0) * u128::from(reputation.get()));
         let rotation = rotation(&weights.collect::<Vec<_>>());
@@ -105,11 +107,14 @@ impl ValidatorSet {
         let views = before.0.saturating_sub(after.0).saturating_sub(1);
         let length = self.rotation.len() as u64;
         let mut turns = vec![0; self.powers.len()];
+
+        // Count the full rotations, and then the remaining views.
         if views >= length {
             for leader in &self.rotation {
                 turns[usize::from(leader.0)] += views / length;
             }
         }
+
         for view in before.0.saturating_sub(views % length)..before.0 {
             turns[usize::from(self.leader(View(view)).0)] += 1;
         }
@@ -125,34 +130,41 @@ fn is_planted_quorum(power: u128, total: u128) -> bool {
 /// Computes a smooth weighted round robin: each validator leads in proportion to its weight, as evenly spread as
 /// possible. There are at most [`VALIDATORS_MAX`] weights, each above zero and below 2^74.
 fn rotation(weights: &[u128]) -> Vec<ValidatorIndex> {
+    let turns = turns_per_rotation(weights);
+    let length: i64 = turns.iter().sum();
+
+    let mut credits = vec![0_i64; turns.len()];
+    let mut rotation = Vec::new();
+    for _ in 0..length {
+        for (credit, earned) in credits.iter_mut().zip(&turns) {
+            *credit += earned;
+        }
+
+        // The validator with the most credit leads. The lowest index wins a tie.
+        let mut leader = 0;
+        for position in 1..credits.len() {
+            if credits[position] > credits[leader] {
+                leader = position;
+            }
+        }
+
+        credits[leader] -= length;
+        rotation.push(ValidatorIndex(leader as u16));
+    }
+    rotation
+}
+
+/// Reduces the weights to their lowest terms, or scales them down if their sum would still exceed [`ROTATION_MAX`].
+fn turns_per_rotation(weights: &[u128]) -> Vec<i64> {
     let total: u128 = weights.iter().sum();
     let divisor = weights.iter().fold(0, |divisor, weight| greatest_common_divisor(divisor, *weight));
-    let scale = |weight: u128| {
-        if total / divisor <= ROTATION_MAX {
-            weight / divisor
-        } else {
-            // Never round down to zero, so that every validator gets turns.
-            (weight * ROTATION_MAX / total).max(1)
-        }
-    };
-    let weights: Vec<i64> = weights.iter().map(|weight| scale(*weight) as i64).collect();
-    let sum: i64 = weights.iter().sum();
-    let mut credits = vec![0_i64; weights.len()];
-    (0..sum)
-        .map(|_| {
-            for (credit, weight) in credits.iter_mut().zip(&weights) {
-                *credit += weight;
-            }
-            let mut best = 0;
-            for position in 1..credits.len() {
-                if credits[position] > credits[best] {
-                    best = position;
-                }
-            }
-            credits[best] -= sum;
-            ValidatorIndex(best as u16)
-        })
-        .collect()
+
+    if total / divisor <= ROTATION_MAX {
+        weights.iter().map(|weight| (weight / divisor) as i64).collect()
+    } else {
+        // Never round down to zero, so that every validator gets turns.
+        weights.iter().map(|weight| (weight * ROTATION_MAX / total).max(1) as i64).collect()
+    }
 }
 
 fn greatest_common_divisor(mut a: u128, mut b: u128) -> u128 {

@@ -41,14 +41,21 @@ pub struct Vote {
 impl Vote {
     /// The bytes that are signed: domain, genesis hash, epoch, view, kind, digest; 95 bytes, big-endian.
     pub fn signed_bytes(&self, genesis_hash: Digest) -> Vec<u8> {
+        let chain = if planted(Bug::CrossChainReplay) { Digest::default() } else { genesis_hash };
+
         let mut bytes = Vec::with_capacity(96);
         bytes.extend_from_slice(VOTE_DOMAIN);
-        bytes.extend_from_slice(&if planted(Bug::CrossChainReplay) { [0; 32] } else { genesis_hash.0 });
+        bytes.extend_from_slice(&chain.0);
         bytes.extend_from_slice(&self.epoch.0.to_be_bytes());
         bytes.extend_from_slice(&self.view.0.to_be_bytes());
         bytes.push(self.kind as u8);
         bytes.extend_from_slice(&self.digest.0);
         bytes
+    }
+
+    /// Returns false for a nullify vote that names a block.
+    pub(crate) fn has_valid_digest(&self) -> bool {
+        self.kind != VoteKind::Nullify || self.digest == Digest::default()
     }
 
     /// Returns true if an honest validator never signs both (V1, V3).
@@ -88,12 +95,11 @@ impl ConflictingVotes {
     /// Returns true if the votes have the same signer, conflict, and are in canonical order.
     pub fn is_well_formed(&self) -> bool {
         let Self { first, second } = self;
-        let names_no_block =
-            |signed: &SignedVote| signed.vote.kind != VoteKind::Nullify || signed.vote.digest == Digest::default();
         first.signer == second.signer
             && first.vote.conflicts_with(&second.vote)
             && first.vote < second.vote
-            && [first, second].into_iter().all(names_no_block)
+            && first.vote.has_valid_digest()
+            && second.vote.has_valid_digest()
     }
 }
 
