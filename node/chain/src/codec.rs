@@ -1,6 +1,7 @@
 //! The fixed-layout encoding of everything that is sent or stored. Numbers are big-endian, lists are length-prefixed,
 //! and each value has one canonical form. Decoding never panics and never allocates more than the input could fill.
 
+use bizra_simplex::block::BATCHES_PER_BLOCK_MAX;
 use bizra_simplex::types::{Digest, Epoch, Height, Signature, ValidatorIndex, View};
 use bizra_simplex::{
     Block, Boundary, Certificate, Checkpoint, ConflictingVotes, EQUIVOCATIONS_MAX, Message, Proposal, SignedVote,
@@ -9,6 +10,11 @@ use bizra_simplex::{
 use bytes::Bytes;
 
 use crate::batch::{BATCH_PAYLOAD_MAX_BYTES, Batch};
+
+// The first byte of a consensus message.
+const PROPOSAL_TAG: u8 = 1;
+const VOTE_TAG: u8 = 2;
+const CERTIFICATE_TAG: u8 = 3;
 
 /// The reason why decoding failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -109,7 +115,10 @@ impl Reader {
 
     /// A vote.
     pub fn vote(&mut self) -> Result<Vote, DecodeError> {
-        let (epoch, view, kind, digest) = (Epoch(self.u64()?), View(self.u64()?), self.u8()?, self.digest()?);
+        let epoch = Epoch(self.u64()?);
+        let view = View(self.u64()?);
+        let kind = self.u8()?;
+        let digest = self.digest()?;
         let kind = VoteKind::from_number(kind).ok_or(DecodeError::Bounds("vote kind"))?;
         Ok(Vote { epoch, view, kind, digest })
     }
@@ -138,25 +147,33 @@ impl Reader {
 
     /// A block.
     pub fn block(&mut self) -> Result<Block, DecodeError> {
-        let (epoch, height, parent) = (Epoch(self.u64()?), Height(self.u64()?), self.digest()?);
-        let (view, proposer, signals) = (View(self.u64()?), ValidatorIndex(self.u16()?), Version(self.u32()?));
+        let epoch = Epoch(self.u64()?);
+        let height = Height(self.u64()?);
+        let parent = self.digest()?;
+        let view = View(self.u64()?);
+        let proposer = ValidatorIndex(self.u16()?);
+        let signals = Version(self.u32()?);
         let time_milliseconds = self.u64()?;
         let checkpoint = self.checkpoint()?;
+
         let boundary = match self.u8()? {
             0 => None,
             1 => Some(Boundary { validators: self.digest()?, snapshot: self.digest()?, version: Version(self.u32()?) }),
             _ => return Err(DecodeError::Bounds("boundary flag")),
         };
+
         let count = usize::from(self.u16()?);
-        if count > bizra_simplex::block::BATCHES_PER_BLOCK_MAX {
+        if count > BATCHES_PER_BLOCK_MAX {
             return Err(DecodeError::Bounds("batches of a block"));
         }
         let batches = (0..count).map(|_| self.digest()).collect::<Result<_, _>>()?;
+
         let count = usize::from(self.u8()?);
         if count > EQUIVOCATIONS_MAX {
             return Err(DecodeError::Bounds("equivocations of a block"));
         }
         let equivocations = (0..count).map(|_| self.equivocation()).collect::<Result<_, _>>()?;
+
         Ok(Block {
             epoch,
             height,
@@ -180,25 +197,32 @@ impl Reader {
     /// A consensus message.
     pub fn message(&mut self) -> Result<Message, DecodeError> {
         match self.u8()? {
-            1 => {
-                let (view, parent_view, block) = (View(self.u64()?), View(self.u64()?), self.block()?);
-                let justification = match self.u8()? {
-                    0 => None,
-                    1 => Some(self.certificate()?),
-                    _ => return Err(DecodeError::Bounds("justification flag")),
-                };
-                let signature = self.signature()?;
-                Ok(Message::Proposal(Proposal { view, parent_view, block, justification, signature }))
-            }
-            2 => Ok(Message::Vote(self.signed_vote()?)),
-            3 => Ok(Message::Certificate(self.certificate()?)),
+            PROPOSAL_TAG => Ok(Message::Proposal(self.proposal()?)),
+            VOTE_TAG => Ok(Message::Vote(self.signed_vote()?)),
+            CERTIFICATE_TAG => Ok(Message::Certificate(self.certificate()?)),
             _ => Err(DecodeError::Bounds("consensus message kind")),
         }
     }
 
+    fn proposal(&mut self) -> Result<Proposal, DecodeError> {
+        let view = View(self.u64()?);
+        let parent_view = View(self.u64()?);
+        let block = self.block()?;
+        let justification = match self.u8()? {
+            0 => None,
+            1 => Some(self.certificate()?),
+            _ => return Err(DecodeError::Bounds("justification flag")),
+        };
+        let signature = self.signature()?;
+        Ok(Proposal { view, parent_view, block, justification, signature })
+    }
+
     /// A batch.
     pub fn batch(&mut self) -> Result<Batch, DecodeError> {
-        let (epoch, origin, sequence) = (Epoch(self.u64()?), ValidatorIndex(self.u16()?), self.u64()?);
+        let epoch = Epoch(self.u64()?);
+        let origin = ValidatorIndex(self.u16()?);
+        let sequence = self.u64()?;
+
         let length = self.u32()? as usize;
         if length > BATCH_PAYLOAD_MAX_BYTES {
             return Err(DecodeError::Bounds("batch payload"));
@@ -263,16 +287,19 @@ impl Write for Vec<u8> {
         self.extend_from_slice(&block.signals.0.to_be_bytes());
         self.extend_from_slice(&block.time_milliseconds.to_be_bytes());
         self.put_checkpoint(&block.checkpoint);
+
         self.push(u8::from(block.boundary.is_some()));
         if let Some(boundary) = &block.boundary {
             self.extend_from_slice(&boundary.validators.0);
             self.extend_from_slice(&boundary.snapshot.0);
             self.extend_from_slice(&boundary.version.0.to_be_bytes());
         }
+
         self.extend_from_slice(&(block.batches.len() as u16).to_be_bytes());
         for batch in &block.batches {
             self.extend_from_slice(&batch.0);
         }
+
         self.push(block.equivocations.len() as u8);
         for report in &block.equivocations {
             self.put_signed_vote(&report.first);
@@ -283,7 +310,7 @@ impl Write for Vec<u8> {
     fn put_message(&mut self, message: &Message) {
         match message {
             Message::Proposal(proposal) => {
-                self.push(1);
+                self.push(PROPOSAL_TAG);
                 self.extend_from_slice(&proposal.view.0.to_be_bytes());
                 self.extend_from_slice(&proposal.parent_view.0.to_be_bytes());
                 self.put_block(&proposal.block);
@@ -297,11 +324,11 @@ impl Write for Vec<u8> {
                 self.extend_from_slice(&proposal.signature.0);
             }
             Message::Vote(vote) => {
-                self.push(2);
+                self.push(VOTE_TAG);
                 self.put_signed_vote(vote);
             }
             Message::Certificate(certificate) => {
-                self.push(3);
+                self.push(CERTIFICATE_TAG);
                 self.put_certificate(certificate);
             }
         }

@@ -208,7 +208,7 @@ impl TrustedEpoch {
     /// Returns epoch 0 with the validators and the time of the genesis file. The caller must trust that file.
     pub fn genesis(rules: ChainRules, time_milliseconds: u64, members: Vec<Member>) -> Result<Self, LightError> {
         let below = Block::genesis(rules.genesis_hash, time_milliseconds);
-        Self::new((rules, rules.genesis_hash), Epoch(0), rules.version, below, members)
+        Self::new(rules, rules.genesis_hash, Epoch(0), rules.version, below, members)
     }
 
     /// Returns the epoch after the boundary block with the `trusted` digest. The block and the validators may come from
@@ -218,11 +218,12 @@ impl TrustedEpoch {
         if found != trusted {
             return Err(LightError::AnotherAnchor { epoch: block.epoch, found, wanted: trusted });
         }
+
         let boundary = named_by(&block, &next)?;
         if block.checkpoint.height < rules.cutoff(block.epoch) {
             return Err(LightError::Malformed(block.height));
         }
-        Self::new((rules, rules.genesis_hash), block.epoch.next(), boundary.version, block, next)
+        Self::new(rules, rules.genesis_hash, block.epoch.next(), boundary.version, block, next)
     }
 
     /// Sets the domain in which the epoch's votes are signed after a restart (E6), in place of the genesis hash.
@@ -233,7 +234,8 @@ impl TrustedEpoch {
     }
 
     fn new(
-        (rules, domain): (ChainRules, Digest),
+        rules: ChainRules,
+        domain: Digest,
         epoch: Epoch,
         version: Version,
         below: Block,
@@ -241,11 +243,13 @@ impl TrustedEpoch {
     ) -> Result<Self, LightError> {
         let protocol = Protocol::known(version).ok_or(LightError::Version { epoch, version })?;
         let set = validator_set(&members).map_err(|source| LightError::NoSet { epoch, source })?;
+
         let mut keys: Vec<PublicKey> = members.iter().map(|member| member.key).collect();
         keys.sort_unstable();
         if keys.windows(2).any(|pair| pair[0] == pair[1]) {
             return Err(LightError::KeyTwice(epoch));
         }
+
         let below_digest = below.digest();
         Ok(Self { rules, domain, epoch, protocol, below, below_digest, members, set })
     }
@@ -285,9 +289,9 @@ impl TrustedEpoch {
         if version < self.protocol.version() {
             return Err(LightError::Version { epoch: self.epoch.next(), version });
         }
+
         // Run the cheap checks first, so that an invalid link does not cost 128 signature verifications.
-        let grounds = (self.rules, self.domain);
-        let after = Self::new(grounds, self.epoch.next(), version, block.clone(), next.clone())?;
+        let after = Self::new(self.rules, self.domain, self.epoch.next(), version, block.clone(), next.clone())?;
         self.check_certificate(block, after.below_digest, finalization, verify)?;
         Ok(after)
     }
@@ -304,7 +308,7 @@ impl TrustedEpoch {
     pub fn restart(&self, restart: &Restart) -> Result<Self, LightError> {
         self.check_header(&restart.block)?;
         let Restart { block, epoch, validators, domain, .. } = restart.clone();
-        Self::new((self.rules, domain), epoch, self.protocol.version(), block, validators)
+        Self::new(self.rules, domain, epoch, self.protocol.version(), block, validators)
     }
 
     /// Verifies headers of this epoch and returns them in the given order. `verify` is as in [`Self::advance`].
@@ -317,16 +321,18 @@ impl TrustedEpoch {
         let Some(last) = blocks.last().filter(|_| blocks.len() <= HEADERS_MAX) else {
             return Err(LightError::Count(blocks.len()));
         };
+
         for block in blocks {
             self.check_header(block)?;
         }
-        for pair in blocks.windows(2) {
+        for (parent, child) in blocks.iter().zip(&blocks[1..]) {
             // Nothing follows the last block of an epoch within it (E2).
-            let linked = pair[0].boundary.is_none() && pair[1].parent == pair[0].digest() && pair[1].follows(&pair[0]);
-            if !linked {
-                return Err(LightError::Unlinked(pair[1].height));
+            let is_linked = parent.boundary.is_none() && child.parent == parent.digest() && child.follows(parent);
+            if !is_linked {
+                return Err(LightError::Unlinked(child.height));
             }
         }
+
         self.check_certificate(last, last.digest(), finalization, verify)?;
         Ok(blocks.iter().cloned().map(VerifiedHeader).collect())
     }
@@ -339,13 +345,22 @@ impl TrustedEpoch {
         if !block.is_well_formed(self.rules.cutoff(self.epoch), self.protocol) {
             return Err(LightError::Malformed(height));
         }
-        let (before, now) = (self.below.checkpoint, block.checkpoint);
-        let first = height == self.below.height.next();
-        let above = height > self.below.height
-            && block.time_milliseconds >= self.below.time_milliseconds
-            && (before == now || before.height < now.height)
-            && (!first || (block.parent == self.below_digest && block.follows(&self.below)));
-        if above { Ok(()) } else { Err(LightError::NotAbove { height, below: self.below.height }) }
+        if !self.comes_after_start(block) {
+            return Err(LightError::NotAbove { height, below: self.below.height });
+        }
+        Ok(())
+    }
+
+    /// Returns true if the block can descend from [`Self::below`]. At the next height, it must be its child.
+    fn comes_after_start(&self, block: &Block) -> bool {
+        let start = &self.below;
+        let checkpoint_fits = block.checkpoint == start.checkpoint || block.checkpoint.height > start.checkpoint.height;
+        let is_first = block.height == start.height.next();
+
+        block.height > start.height
+            && block.time_milliseconds >= start.time_milliseconds
+            && checkpoint_fits
+            && (!is_first || (block.parent == self.below_digest && block.follows(start)))
     }
 
     fn check_certificate(
@@ -362,13 +377,14 @@ impl TrustedEpoch {
         if !certificate.is_well_formed(self.epoch, &self.set) {
             return Err(LightError::NoQuorum(block.height));
         }
+
         let message = vote.signed_bytes(self.domain);
-        let check = |(signer, signature): &(bizra_simplex::types::ValidatorIndex, Signature)| {
-            let member = self.members.get(usize::from(signer.0))?;
-            Some((member.key, message.clone(), *signature))
-        };
-        let checks: Option<Vec<Check>> = certificate.signatures.iter().map(check).collect();
-        let checks = checks.ok_or(LightError::NoQuorum(block.height))?;
+        let mut checks = Vec::with_capacity(certificate.signatures.len());
+        for (signer, signature) in &certificate.signatures {
+            let member = self.members.get(usize::from(signer.0)).ok_or(LightError::NoQuorum(block.height))?;
+            checks.push((member.key, message.clone(), *signature));
+        }
+
         if verify(&checks) { Ok(()) } else { Err(LightError::Signature(block.height)) }
     }
 }
@@ -404,20 +420,25 @@ impl Link {
     pub fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         reader.version(LINK_VERSION)?;
-        let (block, finalization) = (reader.block()?, reader.certificate()?);
+        let block = reader.block()?;
+        let finalization = reader.certificate()?;
+
         let count = usize::from(reader.u16()?);
         if count > VALIDATORS_MAX {
             return Err(DecodeError::Bounds("validators of a link"));
         }
-        let member = |reader: &mut Reader| {
-            let (key, power) = (PublicKey(reader.digest()?.0), Power(reader.u64()?));
-            let reputation = Reputation::new(reader.u16()?).ok_or(DecodeError::Bounds("reputation of a validator"))?;
-            Ok(Member { key, power, reputation })
-        };
-        let next = (0..count).map(|_| member(&mut reader)).collect::<Result<_, DecodeError>>()?;
+        let next = (0..count).map(|_| read_member(&mut reader)).collect::<Result<_, _>>()?;
+
         reader.end()?;
         Ok(Self { block, finalization, next })
     }
+}
+
+fn read_member(reader: &mut Reader) -> Result<Member, DecodeError> {
+    let key = PublicKey(reader.digest()?.0);
+    let power = Power(reader.u64()?);
+    let reputation = Reputation::new(reader.u16()?).ok_or(DecodeError::Bounds("reputation of a validator"))?;
+    Ok(Member { key, power, reputation })
 }
 
 impl Headers {
