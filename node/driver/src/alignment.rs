@@ -43,12 +43,15 @@ impl Alignment {
     /// Starts a turn.
     pub(crate) fn advance(&mut self, now: Millis) {
         self.active.retain(|_, last| now < last.plus(ACTIVE_TIME));
+
         let elapsed = now.0.saturating_sub(self.period_start.0);
         if elapsed >= PERIOD {
             // The lower threshold keeps a load near the limit from switching back and forth.
             let threshold = if self.is_aligned { self.from_bytes / 4 * 3 } else { self.from_bytes };
             self.is_aligned = self.bytes as u64 * PERIOD / elapsed >= threshold as u64;
-            (self.period_start, self.bytes) = (now, 0);
+
+            self.period_start = now;
+            self.bytes = 0;
         }
     }
 

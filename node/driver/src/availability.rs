@@ -56,18 +56,38 @@ pub(crate) struct Availability {
 #[derive(Debug, Default)]
 pub(crate) struct Unconfirmed(BTreeMap<Origin, Vec<Digest>>);
 
+impl Unconfirmed {
+    /// Returns at most [`HELD_MAX`] batches, one from each origin in turn, beginning with the origin after `last`.
+    fn in_turn(&self, last: Option<Origin>) -> Vec<(Origin, Digest)> {
+        let (before, after): (Vec<_>, Vec<_>) = self.0.iter().partition(|(origin, _)| Some(**origin) <= last);
+
+        let mut batches = Vec::new();
+        for position in 0..HELD_MAX {
+            for (origin, digests) in after.iter().chain(&before) {
+                let Some(digest) = digests.get(position) else { continue };
+                batches.push((**origin, *digest));
+                if batches.len() == HELD_MAX {
+                    return batches;
+                }
+            }
+        }
+        batches
+    }
+}
+
 impl Availability {
     /// Records that the view of this block was nullified. The origin of a missing body is suspected when the body
     /// arrives.
     pub(crate) fn nullified<'a>(&mut self, block: &Block, held: impl Fn(&Digest) -> Option<&'a Batch>) {
         let mut named = BTreeSet::new();
         for digest in &block.batches {
-            match held(digest) {
-                Some(batch) => drop(named.insert((batch.epoch, batch.origin))),
-                None if self.doubted.len() < DOUBTED_MAX => drop(self.doubted.insert(*digest)),
-                None => {}
+            if let Some(batch) = held(digest) {
+                named.insert((batch.epoch, batch.origin));
+            } else if self.doubted.len() < DOUBTED_MAX {
+                self.doubted.insert(*digest);
             }
         }
+
         for origin in named {
             self.suspects.entry(origin).or_default().renew();
         }
@@ -102,15 +122,16 @@ impl Availability {
         if self.suspects.get(&origin).is_none_or(|suspicion| suspicion.left == 0) {
             return true;
         }
+
         let holders = self.holders.get(&digest);
-        let sure = holders.is_some_and(|holders| validators.is_quorum(holders.iter().copied()));
-        if !sure {
+        let is_confirmed = holders.is_some_and(|holders| validators.is_quorum(holders.iter().copied()));
+        if !is_confirmed {
             let digests = unconfirmed.0.entry(origin).or_default();
             if digests.len() < HELD_MAX {
                 digests.push(digest);
             }
         }
-        sure
+        is_confirmed
     }
 
     /// Returns the batches to ask the other validators about; `me` is this node. A request has at most [`HELD_MAX`]
@@ -120,14 +141,9 @@ impl Availability {
     /// Holders are counted only for requested batches. If all batches were tracked and there were more than
     /// [`COUNTED_MAX`], no response would ever count.
     pub(crate) fn next_request(&mut self, unconfirmed: &Unconfirmed, me: ValidatorIndex) -> Vec<Digest> {
-        let last = self.last_asked;
-        let (before, after): (Vec<_>, Vec<_>) = unconfirmed.0.iter().partition(|(origin, _)| Some(**origin) <= last);
-        let origins = || after.iter().chain(&before);
-        let rounds = (0..HELD_MAX).flat_map(|place| {
-            origins().filter_map(move |(origin, digests)| digests.get(place).map(|digest| (**origin, *digest)))
-        });
-        let asked: Vec<(Origin, Digest)> = rounds.take(HELD_MAX).collect();
+        let asked = unconfirmed.in_turn(self.last_asked);
         self.last_asked = asked.last().map(|(origin, _)| *origin);
+
         if self.holders.len() + asked.len() > COUNTED_MAX {
             let again: BTreeSet<&Digest> = asked.iter().map(|(_, digest)| digest).collect();
             self.holders.retain(|digest, _| again.contains(digest));
@@ -143,12 +159,16 @@ impl Availability {
         if self.suspects.is_empty() && self.doubted.is_empty() {
             return;
         }
+
         for digest in blocks.iter().flat_map(|block| &block.batches) {
             self.holders.remove(digest);
             self.doubted.remove(digest);
+
             let origin = held(digest).map(|batch| (batch.epoch, batch.origin));
-            if let Some(suspicion) = origin.and_then(|origin| self.suspects.get_mut(&origin)) {
-                suspicion.left = suspicion.left.saturating_sub(u64::from(!planted(Bug::SuspectedForGood)));
+            if let Some(suspicion) = origin.and_then(|origin| self.suspects.get_mut(&origin))
+                && !planted(Bug::SuspectedForGood)
+            {
+                suspicion.left = suspicion.left.saturating_sub(1);
             }
         }
     }

@@ -37,9 +37,10 @@ pub(crate) struct BatchRates(BTreeMap<PublicKey, Usage>);
 
 impl BatchRates {
     pub(crate) fn allows(&self, now: Millis, author: PublicKey) -> bool {
-        let fits =
-            |used: &Usage| used.refilled < now.plus(BURST_MILLISECONDS) && used.excess_ends <= now.plus(EXCESS_MAX);
-        self.0.get(&author).is_none_or(fits) || planted(Bug::BatchesUncapped)
+        let Some(used) = self.0.get(&author) else { return true };
+        let is_within_rate = used.refilled < now.plus(BURST_MILLISECONDS);
+        let is_flooding = used.excess_ends > now.plus(EXCESS_MAX);
+        (is_within_rate && !is_flooding) || planted(Bug::BatchesUncapped)
     }
 
     /// Counts a batch, also one that was fetched beyond the limit. An author therefore gains nothing by sending

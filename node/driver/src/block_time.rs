@@ -20,11 +20,17 @@ pub(crate) fn acceptable_from(time: u64, parent_time: u64, protocol: Protocol) -
     time.saturating_sub(protocol.rules().time_ahead_max_milliseconds)
 }
 
+/// A proposal with the time of this node's own clock.
+#[derive(Debug)]
+struct Attempt {
+    view: (Epoch, View),
+    time: u64,
+}
+
 /// Chooses the time of this node's blocks.
 #[derive(Debug, Default)]
 pub(crate) struct LeaderClock {
-    /// The last view in which this node proposed the time of its own clock, and that time.
-    attempt: Option<((Epoch, View), u64)>,
+    attempt: Option<Attempt>,
     fallback_until: Millis,
 }
 
@@ -38,13 +44,15 @@ impl LeaderClock {
         view: (Epoch, View),
         parent_time: u64,
     ) -> u64 {
-        if self.attempt.take().is_some_and(|(earlier, time)| earlier != view && time > parent_time) {
+        let has_failed = self.attempt.take().is_some_and(|last| last.view != view && last.time > parent_time);
+        if has_failed {
             self.fallback_until = now.plus(FALLBACK_DURATION);
         }
         if now < self.fallback_until {
             return parent_time;
         }
-        self.attempt = Some((view, wall_milliseconds));
+
+        self.attempt = Some(Attempt { view, time: wall_milliseconds });
         wall_milliseconds
     }
 }

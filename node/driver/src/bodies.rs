@@ -3,7 +3,7 @@
 
 use bizra_chain::{Batch, PublicKey};
 use bizra_simplex::planted::{Bug, planted};
-use bizra_simplex::types::{Digest, Epoch, Millis, Signature, ValidatorIndex, View};
+use bizra_simplex::types::{Digest, Epoch, Height, Millis, Signature, ValidatorIndex, View};
 use bizra_simplex::{Block, Certificate, Config, Event, Verdict};
 use bytes::Bytes;
 
@@ -22,13 +22,23 @@ pub(crate) struct PendingBlock {
     not_before: Option<u64>,
 }
 
+/// The state on which the verdicts on pending blocks depend.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct DecisionInputs {
+    store_version: u64,
+    sealed: Height,
+    snapshot_root: Option<Digest>,
+}
+
 impl<D: Disk, K: Keys> Driver<D, K> {
     /// Selects the batches for a new block, and asks peers whether they hold those that may not be listed yet (D4).
     pub(crate) fn select(&mut self, view: View, ancestors: &[Block]) -> Vec<Digest> {
         let Config { me: Some(me), validators, .. } = self.core.config() else { return Vec::new() };
-        let (availability, mut unconfirmed) = (&self.availability, Unconfirmed::default());
-        let may_name = |digest, batch: &Batch| availability.may_name(digest, batch, validators, &mut unconfirmed);
+
+        let mut unconfirmed = Unconfirmed::default();
+        let may_name = |digest, batch: &Batch| self.availability.may_name(digest, batch, validators, &mut unconfirmed);
         let chosen = self.data.select(self.now, view, ancestors, may_name);
+
         let request = self.availability.next_request(&unconfirmed, *me);
         if !request.is_empty() {
             self.turn.send(Destination::All, PeerMessage::FetchHeld(request));
@@ -43,16 +53,19 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.data.order(&blocks);
         let data = &self.data;
         self.availability.ordered(&blocks, |digest| data.get(*digest));
+
         let height = self.core.anchor().height();
-        self.undecided.retain(|_, awaited| awaited.block.height > height);
+        self.undecided.retain(|_, pending| pending.block.height > height);
         self.execution.enqueue(&blocks);
         self.requests.pushes.note_finalized(&blocks);
         self.cancel_fetches();
         self.turn.finalize(blocks, certificate);
+
         // A peer cannot use anything from the next epoch until it has the end of this one.
         if self.core.is_over() {
             self.forward();
         }
+
         // More finalized blocks may be available.
         self.catch_up.expedite_range(self.now);
     }
@@ -60,7 +73,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// Cancels the requests for bodies that no block waits for.
     fn cancel_fetches(&mut self) {
         self.data
-            .retain_fetches(self.undecided.values().map(|awaited| &awaited.block).chain(self.execution.upcoming()));
+            .retain_fetches(self.undecided.values().map(|pending| &pending.block).chain(self.execution.upcoming()));
     }
 
     /// D4: drops the bodies that were fetched beyond their origin's quota for blocks that can no longer become final.
@@ -75,16 +88,11 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// Checks D3 and V7 against the finalized ancestors, then waits for the block's bodies. The core checks the
     /// unfinalized ancestors.
     pub(crate) fn await_bodies(&mut self, block: Block, leader: ValidatorIndex) -> Result<(), Halt> {
-        for batch in &block.batches {
-            if !planted(Bug::BatchOrderedTwice) && self.is_ordered(*batch)? {
-                self.turn.push_event(Event::Checked(block.digest(), Verdict::Invalid));
-                return Ok(());
-            }
-        }
-        if !self.verify_reports(&block)? {
+        if self.orders_again(&block)? || !self.verify_reports(&block)? {
             self.turn.push_event(Event::Checked(block.digest(), Verdict::Invalid));
             return Ok(());
         }
+
         let parent_time = self.core.block(block.parent).map_or(0, |parent| parent.time_milliseconds);
         let not_before = Some(acceptable_from(block.time_milliseconds, parent_time, self.core.config().protocol));
         self.undecided.insert(block.digest(), PendingBlock { block, leader, not_before });
@@ -92,11 +100,21 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         Ok(())
     }
 
+    /// D3: returns true if a finalized block orders one of this block's batches.
+    fn orders_again(&self, block: &Block) -> Result<bool, DiskError> {
+        for batch in &block.batches {
+            if !planted(Bug::BatchOrderedTwice) && self.is_ordered(*batch)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// H4: ends the wait of the blocks whose time has come or is accepted by a quorum.
     fn accept_times(&mut self) {
-        for (digest, awaited) in &mut self.undecided {
+        for (digest, pending) in &mut self.undecided {
             let is_over = |from: &mut u64| *from <= self.wall_milliseconds || self.core.is_certified(*digest);
-            if awaited.not_before.take_if(is_over).is_some() {
+            if pending.not_before.take_if(is_over).is_some() {
                 self.decided_with = None;
             }
         }
@@ -104,13 +122,18 @@ impl<D: Disk, K: Keys> Driver<D, K> {
 
     /// Returns when the time of the next waiting block becomes acceptable.
     pub(crate) fn next_time_accepted(&self) -> Option<Millis> {
-        let first = self.undecided.values().filter_map(|awaited| awaited.not_before).min()?;
+        let first = self.undecided.values().filter_map(|pending| pending.not_before).min()?;
         Some(self.now.plus(first.saturating_sub(self.wall_milliseconds)))
     }
 
     /// Returns true if a finalized block orders the batch, including a block finalized in this turn.
     pub(crate) fn is_ordered(&self, batch: Digest) -> Result<bool, DiskError> {
         Ok(self.turn.orders(batch) || self.disk.is_ordered(batch)?)
+    }
+
+    /// Returns true if a new block of the current epoch may order the batch (D3).
+    pub(crate) fn is_orderable(&self, digest: Digest, batch: &Batch) -> Result<bool, DiskError> {
+        Ok(batch.fits(self.core.config().epoch) && !self.is_ordered(digest)?)
     }
 
     /// D2, H1: returns a verdict to the core for each pending block whose bodies and checkpoint can now be checked.
@@ -120,16 +143,22 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
         self.accept_times();
         self.keep_notarized();
-        let with = Some((self.data.version(), self.execution.sealed(), self.snapshot_root()?));
-        if self.decided_with == with {
+
+        let inputs = DecisionInputs {
+            store_version: self.data.version(),
+            sealed: self.execution.sealed(),
+            snapshot_root: self.snapshot_root()?,
+        };
+        if self.decided_with == Some(inputs) {
             return Ok(());
         }
-        self.decided_with = with;
+        self.decided_with = Some(inputs);
+
         let mut decided = Vec::new();
-        for (digest, awaited) in &self.undecided {
-            let verdict = match self.data.examine(self.now, &awaited.block) {
-                Bodies::Held if awaited.not_before.is_some() => continue,
-                Bodies::Held => match self.check_header(&awaited.block)? {
+        for (digest, pending) in &self.undecided {
+            let verdict = match self.data.examine(self.now, &pending.block) {
+                Bodies::Held if pending.not_before.is_some() => continue,
+                Bodies::Held => match self.check_header(&pending.block)? {
                     Some(true) => Verdict::Held,
                     Some(false) => Verdict::Invalid,
                     None => continue,
@@ -139,6 +168,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             };
             decided.push((*digest, verdict));
         }
+
         for (digest, verdict) in decided {
             self.undecided.remove(&digest);
             if verdict == Verdict::Invalid {
@@ -202,11 +232,13 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             self.turn.return_payload(payload);
             return;
         };
+
         let sequence = self.next_sequence;
         self.next_sequence += 1;
         let mut batch = Batch { epoch, origin, sequence, payload, signature: Signature([0; 64]) };
         let digest = self.digest_of(&batch);
         batch.signature = self.keys.sign(&digest.0);
+
         self.turn.send(Destination::All, PeerMessage::Batch(batch.clone()));
         self.keep(digest, batch);
     }
@@ -218,8 +250,10 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         if forgotten.is_empty() {
             return;
         }
+
         let digests = forgotten.iter().map(|(digest, _)| *digest).collect();
         self.turn.push_change(Change::Forget(digests));
+
         let own = self.keys.public_key();
         forgotten.retain(|(_, batch)| own.is_some() && self.author(batch) == own);
         forgotten.sort_by_key(|(_, batch)| batch.sequence);
@@ -244,6 +278,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         if !self.pacing.should_notify(view) || planted(Bug::LeaderNotTold) {
             return;
         }
+
         let leader = self.core.suspected_leader().and_then(|leader| self.roster()?.node(leader));
         if let Some(leader) = leader {
             self.pacing.note_notified(view);
@@ -263,16 +298,21 @@ impl<D: Disk, K: Keys> Driver<D, K> {
 
     pub(crate) fn keep(&mut self, digest: Digest, batch: Batch) {
         let author = self.author(&batch);
-        if self.data.hold(self.now, digest, batch.clone(), author) {
-            self.availability.arrived(digest, &batch);
-            if let Some(author) = author {
-                self.alignment.note_batch(self.now, author, batch.payload.len());
-            }
-            self.turn.push_change(Change::Batch(digest, batch));
-            if let Some(block) = self.execution.block_ordering(digest) {
-                self.data.order(std::slice::from_ref(block));
-                self.execution.touch(block.height);
-            }
+        let is_new = self.data.hold(self.now, digest, batch.clone(), author);
+        if !is_new {
+            return;
+        }
+
+        self.availability.arrived(digest, &batch);
+        if let Some(author) = author {
+            self.alignment.note_batch(self.now, author, batch.payload.len());
+        }
+        self.turn.push_change(Change::Batch(digest, batch));
+
+        // The block may have been finalized before its body arrived.
+        if let Some(block) = self.execution.block_ordering(digest) {
+            self.data.order(std::slice::from_ref(block));
+            self.execution.touch(block.height);
         }
     }
 }

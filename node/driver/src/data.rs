@@ -66,9 +66,15 @@ impl BatchStore {
         author: PublicKey,
         mut blocks: impl Iterator<Item = &'a Block>,
     ) -> bool {
+        if self.knows(digest) {
+            return false;
+        }
+        if self.quotas.allows(Charge::of(batch)) && self.rates.allows(now, author) {
+            return true;
+        }
+
         let needs = |block: &Block| block.batches.contains(&digest) && self.bytes_of(block) <= BLOCK_BYTES_MAX;
-        let fits = self.quotas.allows(Charge::of(batch)) && self.rates.allows(now, author);
-        !self.knows(digest) && (fits || (self.fetches.contains_key(&digest) && blocks.any(needs)))
+        self.fetches.contains_key(&digest) && blocks.any(needs)
     }
 
     /// Counts an unwanted batch that its author sent itself, unless it is a copy.
@@ -145,6 +151,7 @@ impl BatchStore {
     pub(crate) fn check_failed(&mut self, digest: Digest) {
         self.discard(digest);
         self.version += 1;
+
         if self.invalid.insert(digest) {
             self.invalid_order.push_back(digest);
         }
@@ -163,8 +170,10 @@ impl BatchStore {
         if self.held.contains_key(&digest) {
             return false;
         }
+
         self.quotas.charge(Charge::of(&batch));
         self.version += 1;
+
         // The placeholder keeps an expired batch in a queue until `enter` removes it.
         let author = author.unwrap_or(PublicKey([0; 32]));
         self.queues.add(now, (author, batch.sequence, digest), batch.payload.len());
@@ -191,10 +200,13 @@ impl BatchStore {
                 }
                 bytes += batch.payload.len();
             } else {
-                bodies = if planted(Bug::BatchNotHeld) { bodies } else { Bodies::Missing };
+                if !planted(Bug::BatchNotHeld) {
+                    bodies = Bodies::Missing;
+                }
                 self.fetch(*digest, now.plus(FETCH_DELAY));
             }
         }
+
         // A Byzantine leader can ignore the limit, so followers enforce it too.
         if bytes > BLOCK_BYTES_MAX { Bodies::Invalid } else { bodies }
     }
@@ -257,16 +269,21 @@ impl BatchStore {
         if self.surplus.is_empty() {
             return Vec::new();
         }
+
         let listed = ordered_by(blocks);
-        let mut unused: Vec<Digest> = self.surplus.iter().filter(|digest| !listed.contains(digest)).copied().collect();
-        unused.retain(|&digest| {
+        let unused: Vec<Digest> = self.surplus.iter().filter(|digest| !listed.contains(digest)).copied().collect();
+
+        let mut stored = Vec::new();
+        for digest in unused {
             if self.unpark(digest).is_some() {
                 self.discard(digest);
             }
-            self.forget(digest).is_some()
-        });
-        self.version += unused.len() as u64;
-        unused
+            if self.forget(digest).is_some() {
+                stored.push(digest);
+            }
+        }
+        self.version += stored.len() as u64;
+        stored
     }
 
     /// The bodies of a finalized block, if all are held.
@@ -278,7 +295,9 @@ impl BatchStore {
     /// Drops the bodies of a finalized block from memory. They remain on disk.
     pub(crate) fn release(&mut self, block: &Block) {
         self.version += 1;
-        block.batches.iter().for_each(|digest| drop(self.forget(*digest)));
+        for digest in &block.batches {
+            self.forget(*digest);
+        }
     }
 
     fn forget(&mut self, digest: Digest) -> Option<Batch> {
@@ -300,6 +319,7 @@ impl BatchStore {
         self.version += 1;
         self.rates.retain(&authors);
         self.queues.retain(authors);
+
         let is_stale = |digest: &Digest| self.held.get(digest).is_some_and(|batch| !batch.fits(epoch));
         let stale: Vec<Digest> = self.queues.all().filter(is_stale).collect();
         stale.into_iter().filter_map(|digest| Some((digest, self.forget(digest)?))).collect()

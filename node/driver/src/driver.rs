@@ -2,21 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use bizra_chain::light::cutoff;
+use bizra_chain::light::{Check, cutoff};
 use bizra_chain::{Batch, PublicKey, Restarts};
-use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::planted::{Bug, planted};
-use bizra_simplex::types::{Digest, Epoch, Height, Millis, Signature, View};
+use bizra_simplex::types::{Digest, Epoch, Height, Millis, View};
 use bizra_simplex::{
-    Anchor, Certificate, Config, ConflictingVotes, Effect, Event, Message, Pace, Protocol, Record, SignedVote, State,
-    Timing, Version, Vote, VoteKind, Want,
+    Certificate, Config, ConflictingVotes, Effect, Event, Message, Pace, Protocol, Record, SignedVote, State, Timing,
+    Version, Vote, VoteKind, Want,
 };
 use bytes::Bytes;
 
 use crate::alignment::Alignment;
 use crate::availability::Availability;
 use crate::block_time::LeaderClock;
-use crate::bodies::PendingBlock;
+use crate::bodies::{DecisionInputs, PendingBlock};
 use crate::catch_up::CatchUp;
 use crate::data::BatchStore;
 use crate::epochs::{self, NextEpochBuffer, Rosters};
@@ -24,6 +23,7 @@ use crate::execution::{Executable, Execution};
 use crate::forwarding::Forwarding;
 use crate::origin_queues::Reminder;
 use crate::pacing::Pacing;
+use crate::peers::HintWindow;
 use crate::ports::{Change, Disk, DiskError, Keys};
 use crate::requests::Requests;
 use crate::roster::Roster;
@@ -32,6 +32,10 @@ use crate::signing_record::{BlockWrite, RecordError, SigningRecord};
 use crate::turn::Turn;
 use crate::versions::Versions;
 use crate::wire::PeerMessage;
+
+/// Batches are numbered from the startup time in milliseconds, shifted by this many bits. The numbers of a process are
+/// therefore above those of its predecessors.
+const SEQUENCE_BITS_PER_MILLISECOND: u32 = 20;
 
 /// A node's number among this node's peers. It is independent of the node's validator index in any epoch.
 pub type NodeIndex = u16;
@@ -222,8 +226,8 @@ pub struct Driver<D, K> {
     pub(crate) availability: Availability,
     /// Messages and batches of the next epoch, by sender.
     pub(crate) early: BTreeMap<NodeIndex, NextEpochBuffer>,
-    /// For each peer, the start of the current rate-limit window and the number of hinted batches requested in it.
-    pub(crate) hinted: BTreeMap<NodeIndex, (Millis, usize)>,
+    /// The rate limit of each peer's hints.
+    pub(crate) hinted: BTreeMap<NodeIndex, HintWindow>,
     /// Blocks that need their bodies before this node can vote.
     pub(crate) undecided: BTreeMap<Digest, PendingBlock>,
     pub(crate) forwarding: Forwarding,
@@ -231,11 +235,10 @@ pub struct Driver<D, K> {
     pub(crate) evidence: BTreeMap<(PublicKey, Epoch), ConflictingVotes>,
     pub(crate) next_sequence: u64,
     pub(crate) reminder: Reminder,
-    leader_clock: LeaderClock,
+    pub(crate) leader_clock: LeaderClock,
     core_timer: Option<Millis>,
-    /// The batch store version, sealed height and snapshot root with which `undecided` was last examined. It is `None`
-    /// after a block is added.
-    pub(crate) decided_with: Option<(u64, Height, Option<Digest>)>,
+    /// The state with which `undecided` was last examined. It is `None` after a block is added.
+    pub(crate) decided_with: Option<DecisionInputs>,
     pub(crate) now: Millis,
     pub(crate) wall_milliseconds: u64,
 }
@@ -252,25 +255,14 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         wall_milliseconds: u64,
     ) -> Result<(Self, Output), Halt> {
         let recovered = disk.recover()?;
-        let last = &recovered.anchor.block;
-        let queue = Execution::read_queue(&disk, recovered.executed, last.height)?;
-        // Start in the next epoch if the effects of this one's last block are written. An earlier release may have
-        // entered it sooner, and left records of it.
-        let is_written = recovered.executed >= last.height || !recovered.records.is_empty();
-        let next = match settings.restarts.after(last).filter(|_| is_written) {
-            Some(next) => epochs::rosters(next, &disk, &keys, &settings)?.map(|rosters| (next, rosters)),
-            None => None,
-        };
-        let (epoch, rosters, anchor) = if let Some((next, rosters)) = next {
-            (next, rosters, (Anchor::first(last.clone()), None))
-        } else {
-            let rosters = epochs::rosters(last.epoch, &disk, &keys, &settings)?;
-            let unknown = || DiskError::Corrupt(format!("the validators of epoch {} are missing", last.epoch));
-            (last.epoch, rosters.ok_or_else(unknown)?, (recovered.anchor.clone(), recovered.anchor_certificate))
-        };
+        let queue = Execution::read_queue(&disk, recovered.executed, recovered.anchor.height())?;
+
+        let (start, rosters) = epochs::resume(&recovered, &disk, &keys, &settings)?;
+        let epoch = start.epoch;
         let roster = rosters.get(&epoch).ok_or_else(|| DiskError::Corrupt("no validators".to_owned()))?;
         let protocol = epochs::protocol(epoch, &disk, &settings)?;
-        let core = epochs::core(epoch, roster, (&settings, protocol), record.as_ref(), anchor, recovered.records);
+        let core = epochs::core(start, roster, &settings, protocol, record.as_ref(), recovered.records);
+
         let signer = Signer::new(record, settings.fence, core.config(), recovered.highest_votes, wall_milliseconds);
         let execution = Execution::recover(&disk, recovered.executed, queue)?;
         let mut driver = Self {
@@ -293,7 +285,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             undecided: BTreeMap::new(),
             forwarding: Forwarding::default(),
             evidence: recovered.evidence.into_iter().map(|(key, report)| ((key, report.of().0), report)).collect(),
-            next_sequence: wall_milliseconds << 20,
+            next_sequence: wall_milliseconds << SEQUENCE_BITS_PER_MILLISECOND,
             reminder: Reminder::default(),
             leader_clock: LeaderClock::default(),
             core_timer: None,
@@ -301,17 +293,27 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             now,
             wall_milliseconds,
         };
+
         driver.stop_if_signed_elsewhere()?;
-        for batch in recovered.batches.into_iter().filter(|_| !planted(Bug::UnorderedBatchLost)) {
-            let (digest, author) = (driver.digest_of(&batch), driver.author(&batch));
-            driver.data.hold(now, digest, batch, author);
-        }
-        driver.load_bodies()?;
-        driver.drop_expired_batches(epoch);
+        driver.restore_batches(recovered.batches)?;
         driver.forget_old_evidence();
+
         driver.begin();
         let output = driver.turn(now, wall_milliseconds, [])?;
         Ok((driver, output))
+    }
+
+    /// Fills the batch store at startup with the unordered batches and the bodies of the upcoming blocks.
+    fn restore_batches(&mut self, unordered: Vec<Batch>) -> Result<(), DiskError> {
+        for batch in unordered.into_iter().filter(|_| !planted(Bug::UnorderedBatchLost)) {
+            let digest = self.digest_of(&batch);
+            let author = self.author(&batch);
+            self.data.hold(self.now, digest, batch, author);
+        }
+
+        self.load_bodies()?;
+        self.drop_expired_batches(self.core.config().epoch);
+        Ok(())
     }
 
     /// Starts a new core, at startup and in each epoch.
@@ -337,48 +339,59 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.now = self.now.max(now);
         self.wall_milliseconds = wall_milliseconds;
         self.alignment.advance(self.now);
+
         for input in inputs {
-            match input {
-                Input::Tick => self.turn.push_event(Event::Tick),
-                Input::Message(from, message) => self.receive(from, message)?,
-                Input::Connected(node) => self.query_highest_vote(Destination::One(node)),
-                Input::Holder(node, key) => self.note_holder(node, key),
-                Input::Payload(payload) => self.add_payload(payload),
-                Input::BatchVerified(digest, batch, valid) => self.batch_verified(digest, batch, valid)?,
-                Input::Executed(height) => self.execution.note_executed(height, &mut self.data),
-                Input::Sealed(height) => self.execution.note_sealed(self.now, &self.disk, height)?,
-            }
+            self.handle(input)?;
         }
         self.execution.compare(&self.disk)?;
         self.release_signing();
+
+        // Signed votes and a new epoch give the core further events.
         loop {
             self.settle()?;
             let signed = self.flush()?;
-            if !self.enter_next_epoch()? && signed.is_empty() {
+            let is_new_epoch = self.enter_next_epoch()?;
+            if !is_new_epoch && signed.is_empty() {
                 break;
             }
             for vote in signed {
                 self.turn.push_event(Event::Signed(vote));
             }
         }
+
         self.execution.unload(&mut self.data);
         self.notify_leader();
         self.timers();
-        let wake = [
+        let range_due = self.request_range();
+        let bodies_due = self.request_bodies();
+
+        let deadlines = [
+            range_due,
+            bodies_due,
             self.core_timer,
             self.alignment.due(),
             self.forwarding.due(),
-            self.request_range(),
-            self.request_bodies(),
             self.reminder.next(),
             self.next_time_accepted(),
             self.signer.next_query(),
             Some(self.catch_up.next_status()),
-        ]
-        .into_iter()
-        .flatten()
-        .min();
+        ];
+        let wake = deadlines.into_iter().flatten().min();
         Ok(self.turn.finish(wake))
+    }
+
+    fn handle(&mut self, input: Input) -> Result<(), Halt> {
+        match input {
+            Input::Tick => self.turn.push_event(Event::Tick),
+            Input::Message(from, message) => self.receive(from, message)?,
+            Input::Connected(node) => self.query_highest_vote(Destination::One(node)),
+            Input::Holder(node, key) => self.note_holder(node, key),
+            Input::Payload(payload) => self.add_payload(payload),
+            Input::BatchVerified(digest, batch, valid) => self.batch_verified(digest, batch, valid)?,
+            Input::Executed(height) => self.execution.note_executed(height, &mut self.data),
+            Input::Sealed(height) => self.execution.note_sealed(self.now, &self.disk, height)?,
+        }
+        Ok(())
     }
 
     /// Runs the core and processes batches until only the write remains.
@@ -390,12 +403,14 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                     self.apply(effect)?;
                 }
             }
+
             if self.core.anchor().height() > finalized {
                 self.drop_surplus();
             }
             self.decide()?;
             self.execute()?;
             self.report_work()?;
+
             if !self.turn.has_events() {
                 return Ok(());
             }
@@ -419,13 +434,18 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         if !self.pacing.is_stale(inputs) {
             return Ok(());
         }
+
         let expedites = self.pacing.wants_to_expedite();
-        let best_chain = if expedites || self.data.unordered_count() > 0 { self.core.best_chain() } else { Vec::new() };
-        let waiting = self.data.work(&best_chain);
-        let paused = (expedites || waiting.is_some()) && self.is_paused(&best_chain)?;
-        let is_first = waiting.is_some() && !paused && !self.pacing.has_work();
-        let waits = self.alignment.waits(self.now, is_first, self.data.has_work_of(&best_chain));
-        for event in self.pacing.update(inputs, waiting, paused || waits) {
+        let needs_chain = expedites || self.data.unordered_count() > 0;
+        let best_chain = if needs_chain { self.core.best_chain() } else { Vec::new() };
+        let waiting_bytes = self.data.work(&best_chain);
+        let is_paused = (expedites || waiting_bytes.is_some()) && self.is_paused(&best_chain)?;
+
+        // T6: work that has just appeared waits for the other batches of its tick.
+        let is_new_work = waiting_bytes.is_some() && !is_paused && !self.pacing.has_work();
+        let awaits_tick = self.alignment.waits(self.now, is_new_work, self.data.has_work_of(&best_chain));
+
+        for event in self.pacing.update(inputs, waiting_bytes, is_paused || awaits_tick) {
             self.turn.push_event(event);
         }
         Ok(())
@@ -435,37 +455,47 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// parallel, except for finalize votes. Returns the signed votes.
     fn flush(&mut self) -> Result<Vec<SignedVote>, Halt> {
         let votes = self.turn.take_votes();
-        let signing = self.signer.reserve(&votes, &self.core)?;
-        let needs_durable_data = self.turn.votes_need_sync(&votes);
-        let mut changes = self.turn.take_changes();
-        // S5: other validators' votes wait for the next write, and force one only when the status is due.
-        let votes_due = self.signer.has_unwritten_votes() && self.catch_up.next_status() <= self.now;
-        if !changes.is_empty() || !signing.is_empty() || needs_durable_data || self.turn.must_sync() || votes_due {
-            changes.extend(self.signer.take_unwritten_votes());
-            let sync = self.turn.must_sync() || !signing.is_empty() || needs_durable_data;
-            let sync = sync && !planted(Bug::VoteBeforeSync);
-            let signing = if planted(Bug::RecordNotWritten) { Vec::new() } else { signing };
-            // A recorded finalize vote permanently forbids nullifying its view (V3). If a crash kept the vote but lost
-            // the only copy of its notarization, the view might never end. The database is therefore synced first.
-            let finalizes = votes.iter().any(|vote| vote.kind == VoteKind::Finalize);
-            if finalizes && needs_durable_data && !signing.is_empty() && !planted(Bug::FinalizeBeforeNotarization) {
-                self.write(changes, Vec::new(), sync)?;
-                self.write(Vec::new(), signing, sync)?;
-            } else {
-                self.write(changes, signing, sync)?;
-            }
-            self.turn.note_written(sync);
-        }
+        self.persist(&votes)?;
         self.turn.release_messages();
+
         let Some(me) = self.core.config().me else { return Ok(Vec::new()) };
-        let signed = votes
-            .into_iter()
-            .map(|vote| {
-                let signature = self.keys.sign(&self.settings.signed_bytes(&vote));
-                SignedVote { vote, signer: me, signature }
-            })
-            .collect();
-        Ok(signed)
+        let signed = votes.into_iter().map(|vote| {
+            let signature = self.keys.sign(&self.settings.signed_bytes(&vote));
+            SignedVote { vote, signer: me, signature }
+        });
+        Ok(signed.collect())
+    }
+
+    /// Reserves the votes in the signing record, and writes them together with the turn's changes.
+    fn persist(&mut self, votes: &[Vote]) -> Result<(), Halt> {
+        let signing = self.signer.reserve(votes, &self.core)?;
+        let needs_durable_data = self.turn.votes_need_sync(votes);
+        let needs_sync = self.turn.must_sync() || !signing.is_empty() || needs_durable_data;
+        let mut changes = self.turn.take_changes();
+
+        // S5: other validators' votes wait for the next write, and force one only when the status is due.
+        let highest_votes_due = self.signer.has_unwritten_votes() && self.catch_up.next_status() <= self.now;
+        if changes.is_empty() && !needs_sync && !highest_votes_due {
+            return Ok(());
+        }
+        changes.extend(self.signer.take_unwritten_votes());
+
+        let sync = needs_sync && !planted(Bug::VoteBeforeSync);
+        let signing = if planted(Bug::RecordNotWritten) { Vec::new() } else { signing };
+
+        // A recorded finalize vote permanently forbids nullifying its view (V3). If a crash kept the vote but lost the
+        // only copy of its notarization, the view might never end. The database is therefore synced first.
+        let finalizes = votes.iter().any(|vote| vote.kind == VoteKind::Finalize);
+        let is_database_first = finalizes && needs_durable_data && !signing.is_empty();
+        if is_database_first && !planted(Bug::FinalizeBeforeNotarization) {
+            self.write(changes, Vec::new(), sync)?;
+            self.write(Vec::new(), signing, sync)?;
+        } else {
+            self.write(changes, signing, sync)?;
+        }
+
+        self.turn.note_written(sync);
+        Ok(())
     }
 
     pub(crate) fn write(
@@ -490,14 +520,17 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// R1: sends a certificate to the leader of the following view without delay, unless that leader has proposed or
     /// its view has ended. A leader that did not sign the certificate may also lack the block that it must build on.
     fn send_to_next_leader(&mut self, certificate: &Certificate) {
-        let (view, Config { me, validators, .. }) = (certificate.view().next(), self.core.config());
+        let Config { me, validators, .. } = self.core.config();
+        let view = certificate.view().next();
         let leader = validators.leader(view);
-        let waits = view == self.core.view() && self.core.proposed(view).is_none() && !self.core.is_over();
-        if !waits || me.is_none_or(|me| me == leader) {
+        let awaits_proposal = view == self.core.view() && self.core.proposed(view).is_none() && !self.core.is_over();
+        if !awaits_proposal || me.is_none_or(|me| me == leader) {
             return;
         }
+
         let Some(to) = self.roster().and_then(|roster| roster.node(leader)).map(Destination::One) else { return };
         self.turn.send(to, PeerMessage::Consensus(Message::Certificate(certificate.clone())));
+
         let has_signed = certificate.signatures.iter().any(|(signer, _)| *signer == leader);
         if let Some(block) = self.core.block(certificate.vote.digest).filter(|_| !has_signed) {
             self.turn.send(to, PeerMessage::Block(block.clone()));
@@ -529,36 +562,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 }
             }
             Effect::Broadcast(message) => self.turn.send(Destination::All, PeerMessage::Consensus(message)),
-            // D3, D4, H1, E1, V7.
-            Effect::Build { view, parent, ancestors } => {
-                let batches = self.select(view, &ancestors);
-                let (height, named, parent_time) = self.core.block(parent).map_or_else(Default::default, |parent| {
-                    (parent.height, parent.checkpoint.height, parent.time_milliseconds)
-                });
-                let next = Height(named.0.saturating_add(CHECKPOINT_INTERVAL));
-                let boundary = self.boundary()?;
-                // Until the snapshot is complete, blocks repeat their parent's checkpoint.
-                let waits = boundary.is_none() && next >= self.core.config().cutoff;
-                let waits = waits || self.execution.is_too_recent(self.now, next, height);
-                let checkpoint =
-                    if waits { None } else { self.execution.checkpoint_at(&self.disk, next)? }.unwrap_or_default();
-                let equivocations = self.reportable(&ancestors)?;
-                let turn = (self.core.config().epoch, view);
-                let time_milliseconds = self.leader_clock.propose(self.now, self.wall_milliseconds, turn, parent_time);
-                self.turn.push_event(Event::Built {
-                    view,
-                    parent,
-                    batches,
-                    time_milliseconds,
-                    checkpoint,
-                    boundary,
-                    equivocations,
-                });
-            }
+            Effect::Build { view, parent, ancestors } => self.build(view, parent, &ancestors)?,
             // D2, D3, H1, V7.
-            Effect::Check { block, leader } => {
-                self.await_bodies(block, leader)?;
-            }
+            Effect::Check { block, leader } => self.await_bodies(block, leader)?,
             Effect::Fetch(want, hint) => {
                 let message = match want {
                     Want::Block(digest) => PeerMessage::FetchBlock(digest),
@@ -583,10 +589,14 @@ impl<D: Disk, K: Keys> Driver<D, K> {
 
     /// Verifies votes of the current epoch.
     pub(crate) fn verify(&self, votes: &[SignedVote]) -> bool {
-        let check =
-            |vote: &SignedVote| Some((self.roster()?.key(vote.signer)?, self.signed_bytes(vote), vote.signature));
-        let checks: Option<Vec<(PublicKey, Vec<u8>, Signature)>> = votes.iter().map(check).collect();
+        let checks: Option<Vec<Check>> = votes.iter().map(|vote| self.signature_check(vote)).collect();
         checks.is_some_and(|checks| self.keys.verify(&checks))
+    }
+
+    /// Returns `None` if the signer is not a validator of the current epoch.
+    fn signature_check(&self, vote: &SignedVote) -> Option<Check> {
+        let key = self.roster()?.key(vote.signer)?;
+        Some((key, self.signed_bytes(vote), vote.signature))
     }
 
     pub(crate) fn signed_bytes(&self, vote: &SignedVote) -> Vec<u8> {

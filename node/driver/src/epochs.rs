@@ -10,7 +10,7 @@ use bizra_simplex::{Anchor, Block, Boundary, Certificate, Config, Message, Proto
 
 use crate::availability::Availability;
 use crate::driver::{Driver, Halt, NodeIndex, Settings};
-use crate::ports::{Disk, DiskError, Keys};
+use crate::ports::{Disk, DiskError, Keys, Recovered};
 use crate::roster::Roster;
 use crate::signing_record::SigningRecord;
 use crate::wire::PeerMessage;
@@ -40,6 +40,20 @@ pub(crate) struct NextEpochBuffer {
 
 /// The validators of the current and preceding epochs, by epoch.
 pub(crate) type Rosters = BTreeMap<Epoch, Roster>;
+
+/// The point from which the core of an epoch starts.
+pub(crate) struct EpochStart {
+    pub(crate) epoch: Epoch,
+    anchor: Anchor,
+    anchor_certificate: Option<Certificate>,
+}
+
+impl EpochStart {
+    /// The beginning of an epoch, after the `last` block of the previous one.
+    fn after(last: Block, epoch: Epoch) -> Self {
+        Self { epoch, anchor: Anchor::first(last), anchor_certificate: None }
+    }
+}
 
 fn epoch_of(message: &Message) -> Epoch {
     match message {
@@ -71,11 +85,41 @@ pub(crate) fn rosters<D: Disk, K: Keys>(
     Ok(Some(rosters))
 }
 
+/// Returns the point from which a node continues at startup, and the validators that it needs there.
+pub(crate) fn resume<D: Disk, K: Keys>(
+    recovered: &Recovered,
+    disk: &D,
+    keys: &K,
+    settings: &Settings,
+) -> Result<(EpochStart, Rosters), DiskError> {
+    let last = &recovered.anchor.block;
+
+    // Start in the next epoch if the effects of this one's last block are written. An earlier release may have entered
+    // it sooner, and left records of it.
+    let is_written = recovered.executed >= last.height || !recovered.records.is_empty();
+    if is_written
+        && let Some(next) = settings.restarts.after(last)
+        && let Some(rosters) = rosters(next, disk, keys, settings)?
+    {
+        return Ok((EpochStart::after(last.clone(), next), rosters));
+    }
+
+    let unknown = || DiskError::Corrupt(format!("the validators of epoch {} are missing", last.epoch));
+    let rosters = rosters(last.epoch, disk, keys, settings)?.ok_or_else(unknown)?;
+    let start = EpochStart {
+        epoch: last.epoch,
+        anchor: recovered.anchor.clone(),
+        anchor_certificate: recovered.anchor_certificate.clone(),
+    };
+    Ok((start, rosters))
+}
+
 /// P3: returns the epoch's protocol if this node supports it. Otherwise the node halts here, before it signs or
 /// executes anything under unknown rules.
 pub(crate) fn protocol<D: Disk>(epoch: Epoch, disk: &D, settings: &Settings) -> Result<Protocol, Halt> {
     let unknown = || DiskError::Corrupt(format!("the version of epoch {epoch} is missing"));
     let needed = disk.version(epoch)?.ok_or_else(unknown)?;
+
     let supported = settings.versions.supported;
     let halt = Halt::UpgradeRequired { epoch, needed, supported: supported.version() };
     let known = Protocol::known(needed).filter(|known| *known <= supported);
@@ -84,17 +128,20 @@ pub(crate) fn protocol<D: Disk>(epoch: Epoch, disk: &D, settings: &Settings) -> 
 
 /// Creates the core of an epoch from recovered state.
 pub(crate) fn core(
-    epoch: Epoch,
+    start: EpochStart,
     roster: &Roster,
-    (settings, protocol): (&Settings, Protocol),
+    settings: &Settings,
+    protocol: Protocol,
     record: Option<&SigningRecord>,
-    (anchor, certificate): (Anchor, Option<Certificate>),
     mut records: Vec<Record>,
 ) -> State {
+    let EpochStart { epoch, anchor, anchor_certificate } = start;
+
     // Drop the blocks left over from an epoch that a restart ended.
     records.retain(|record| !matches!(record, Record::Block(block) if block.epoch != epoch));
     let (restarted_at, end) = settings.restarts.end(epoch);
     records.extend(end);
+
     let config = Config {
         epoch,
         cutoff: settings.cutoff(epoch),
@@ -106,7 +153,7 @@ pub(crate) fn core(
         signals: settings.versions.signal(protocol),
     };
     let safety = record.map(|record| record.safety(epoch)).unwrap_or_default();
-    State::recover(config, anchor, certificate, records, safety)
+    State::recover(config, anchor, anchor_certificate, records, safety)
 }
 
 impl<D: Disk, K: Keys> Driver<D, K> {
@@ -119,6 +166,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             self.turn.push_message(from, message);
             return;
         }
+
         if !self.core.is_over() {
             self.catch_up.want_range(self.now);
         }
@@ -148,8 +196,10 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         if batch.epoch != self.core.config().epoch.next() {
             return;
         }
+
         let is_validator = self.roster().is_some_and(|roster| roster.validator(from).is_some());
         let limit = if is_validator { EARLY_VALIDATOR_BYTES_MAX } else { EARLY_BYTES_MAX };
+
         let kept = self.early.entry(from).or_default();
         let bytes = batch.bytes();
         if kept.bytes + bytes <= limit {
@@ -174,12 +224,16 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         if self.execution.sealed() < self.core.config().cutoff {
             return Ok(None);
         }
-        let next_set = self.disk.validators(next)?.zip(self.disk.version(next)?).zip(self.snapshot_root()?);
-        Ok(next_set.map(|((members, version), snapshot)| Boundary {
-            validators: validators_hash(next, &members),
-            snapshot,
-            version,
-        }))
+
+        let members = self.disk.validators(next)?;
+        let version = self.disk.version(next)?;
+        let snapshot = self.snapshot_root()?;
+        match (members, version, snapshot) {
+            (Some(members), Some(version), Some(snapshot)) => {
+                Ok(Some(Boundary { validators: validators_hash(next, &members), snapshot, version }))
+            }
+            _ => Ok(None),
+        }
     }
 
     /// Returns true while ordering is paused, because the next checkpoint is not sealed or the epoch waits for the
@@ -187,11 +241,12 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// they would pass one cut-off after another.
     pub(crate) fn is_paused(&self, best_chain: &[Block]) -> Result<bool, DiskError> {
         let tip = best_chain.last().unwrap_or(&self.core.anchor().block);
-        let named = tip.checkpoint.height.0;
-        if tip.height.0.saturating_sub(named) < CHECKPOINT_LAG_MAX {
+        let checkpoint = tip.checkpoint.height.0;
+        if tip.height.0.saturating_sub(checkpoint) < CHECKPOINT_LAG_MAX {
             return Ok(false);
         }
-        let next = Height(named.saturating_add(CHECKPOINT_INTERVAL));
+
+        let next = Height(checkpoint.saturating_add(CHECKPOINT_INTERVAL));
         Ok(if next < self.core.config().cutoff {
             self.execution.sealed() < next && !planted(Bug::LagNotPaused)
         } else {
@@ -207,8 +262,12 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         if planted(Bug::StateNotCompared) {
             return Ok(Some(true));
         }
-        if own != block.checkpoint || block.boundary.is_none() {
-            return Ok(Some(own == block.checkpoint));
+
+        if own != block.checkpoint {
+            return Ok(Some(false));
+        }
+        if block.boundary.is_none() {
+            return Ok(Some(true));
         }
         Ok(self.boundary()?.map(|own| Some(own) == block.boundary))
     }
@@ -220,39 +279,56 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         if !self.core.is_over() || !is_written {
             return Ok(false);
         }
-        let (ended, block) = (self.core.config().epoch, self.core.anchor().block.clone());
-        let Some(next) = self.settings.restarts.after(&block) else { return Ok(false) };
+
+        let last = self.core.anchor().block.clone();
+        let Some(next) = self.settings.restarts.after(&last) else { return Ok(false) };
         let Some(rosters) = rosters(next, &self.disk, &self.keys, &self.settings)? else {
             return Ok(false);
         };
         let Some(roster) = rosters.get(&next) else { return Ok(false) };
-        // A node that is catching up need not wait for a snapshot whose root a quorum has already finalized.
-        let own = self.disk.validators(next)?.map(|members| validators_hash(next, &members));
-        let (version, snapshot) = (self.disk.version(next)?, self.snapshot_root()?);
-        let differs = |boundary: &Boundary| {
-            own != Some(boundary.validators)
-                || version != Some(boundary.version)
-                || snapshot.is_some_and(|root| root != boundary.snapshot)
-        };
-        let restarted = self.settings.restarts.beginning(next).is_some();
-        if !restarted && block.boundary.as_ref().is_none_or(differs) {
-            return Err(Halt::Diverged(block.height));
-        }
-        let settings = (&self.settings, protocol(next, &self.disk, &self.settings)?);
-        let mut core = core(next, roster, settings, self.signer.record(), (Anchor::first(block), None), Vec::new());
+        self.check_boundary(&last, next)?;
+        let protocol = protocol(next, &self.disk, &self.settings)?;
+
+        let ended = self.core.config().epoch;
+        let start = EpochStart::after(last, next);
+        let mut core = core(start, roster, &self.settings, protocol, self.signer.record(), Vec::new());
         core.remember(&self.core, |index| roster.index(self.roster()?.key(index)?));
         self.core = core;
         self.signer.enter_epoch(ended, self.settings.fence, self.core.config());
         self.rosters = rosters;
+
         self.undecided.clear();
         self.forget_old_evidence();
         self.availability = Availability::default();
         self.drop_expired_batches(next);
         self.review_parked();
         self.push_own_batches();
+
         // The following blocks can be verified now.
         self.catch_up.expedite_range(self.now);
         self.begin();
+        self.receive_early()?;
+        Ok(true)
+    }
+
+    /// E1: fails if the `last` block of this epoch describes the `next` one differently than the local state does.
+    fn check_boundary(&self, last: &Block, next: Epoch) -> Result<(), Halt> {
+        let validators = self.disk.validators(next)?.map(|members| validators_hash(next, &members));
+        let version = self.disk.version(next)?;
+        let snapshot = self.snapshot_root()?;
+
+        // A node that is catching up need not wait for a snapshot whose root a quorum has already finalized.
+        let agrees = last.boundary.is_some_and(|boundary| {
+            validators == Some(boundary.validators)
+                && version == Some(boundary.version)
+                && snapshot.is_none_or(|root| root == boundary.snapshot)
+        });
+        let is_restart = self.settings.restarts.beginning(next).is_some();
+        if agrees || is_restart { Ok(()) } else { Err(Halt::Diverged(last.height)) }
+    }
+
+    /// Handles the messages and batches that arrived before their epoch began.
+    fn receive_early(&mut self) -> Result<(), Halt> {
         let early = std::mem::take(&mut self.early);
         for (from, NextEpochBuffer { messages, batches, .. }) in early {
             for message in messages {
@@ -262,6 +338,6 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 self.receive_batch(from, batch)?;
             }
         }
-        Ok(true)
+        Ok(())
     }
 }

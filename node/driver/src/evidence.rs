@@ -12,6 +12,13 @@ use crate::driver::{Destination, Driver};
 use crate::ports::{Change, Disk, DiskError, Keys};
 use crate::wire::PeerMessage;
 
+/// Which finalized blocks that await execution are searched for a report.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    CurrentEpoch,
+    AnyEpoch,
+}
+
 impl<D: Disk, K: Keys> Driver<D, K> {
     /// Handles two votes that a peer claims are in conflict. The claim is untrusted, so both signatures are verified.
     /// One equivocation for each key and epoch is enough.
@@ -50,16 +57,19 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         if self.core.config().protocol.rules().equivocations_max == 0 {
             return Ok(chosen);
         }
+
         let above = ancestors.iter().flat_map(|block| &block.equivocations);
         let mut named: BTreeSet<PublicKey> = above.filter_map(|report| self.contradicting_key(report)).collect();
         for ((key, _), report) in &self.evidence {
             // A key that was reported in the previous epoch may be punished when that block is executed, so the leader
             // waits.
-            if chosen.len() < EQUIVOCATIONS_MAX && !named.contains(key) && !self.is_reported(*key, true)? {
+            let fits = chosen.len() < EQUIVOCATIONS_MAX && !named.contains(key);
+            if fits && !self.is_reported(*key, Scope::AnyEpoch)? {
                 named.insert(*key);
                 chosen.push(*report);
             }
         }
+
         chosen.sort_unstable_by_key(ConflictingVotes::of);
         Ok(chosen)
     }
@@ -70,16 +80,19 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let mut proven: Vec<(PublicKey, ConflictingVotes)> = Vec::new();
         for report in &block.equivocations {
             let Some(key) = self.contradicting_key(report) else { return Ok(false) };
-            let known = self.evidence.get(&(key, report.of().0)) == Some(report);
-            let twice = proven.iter().any(|(other, _)| *other == key);
-            if twice || self.is_reported(key, false)? {
+            let is_duplicate = proven.iter().any(|(other, _)| *other == key);
+            if is_duplicate || self.is_reported(key, Scope::CurrentEpoch)? {
                 return Ok(false);
             }
-            if !known && !self.is_signed_by(key, report) && !planted(Bug::ReportUnchecked) {
+
+            let is_known = self.evidence.get(&(key, report.of().0)) == Some(report);
+            let is_authentic = is_known || self.is_signed_by(key, report);
+            if !is_authentic && !planted(Bug::ReportUnchecked) {
                 return Ok(false);
             }
             proven.push((key, *report));
         }
+
         for (key, report) in proven {
             if !self.evidence.contains_key(&(key, report.of().0)) {
                 self.accuse(key, report);
@@ -90,11 +103,13 @@ impl<D: Disk, K: Keys> Driver<D, K> {
 
     /// Returns true if a finalized block of the current epoch reports this key, or the ledger has punished it. The
     /// state covers the executed blocks. Later blocks are searched directly, including those that the executor has
-    /// received and, if `any_epoch` is set, those of the previous epoch.
-    fn is_reported(&self, key: PublicKey, any_epoch: bool) -> Result<bool, DiskError> {
+    /// received and, depending on the `scope`, those of the previous epoch.
+    fn is_reported(&self, key: PublicKey, scope: Scope) -> Result<bool, DiskError> {
         let epoch = self.core.config().epoch;
         let of_key = |report: &ConflictingVotes| self.contradicting_key(report) == Some(key);
-        let reports = |block: &Block| (any_epoch || block.epoch == epoch) && block.equivocations.iter().any(of_key);
+        let is_in_scope = |block: &Block| scope == Scope::AnyEpoch || block.epoch == epoch;
+        let reports = |block: &Block| is_in_scope(block) && block.equivocations.iter().any(of_key);
+
         let is_queued = if planted(Bug::ReportInFlightIgnored) {
             self.execution.undispatched().any(reports)
         } else {

@@ -75,12 +75,14 @@ impl Execution {
     /// Resumes after the block at height `executed`, with the result of [`Self::read_queue`].
     pub(crate) fn recover(disk: &impl Disk, executed: Height, queue: VecDeque<Block>) -> Result<Self, DiskError> {
         let checkpoint = read_checkpoint(disk, checkpoint_height(executed))?.unwrap_or_default();
+
         // The previous process may have ended before it had compared these.
         let mut uncompared = Vec::new();
         for height in executed.0.saturating_sub(UNSEALED_BLOCKS_MAX) + 1..=executed.0 {
             uncompared.extend(disk.finalized_block(Height(height))?.map(|block| block.checkpoint));
         }
         uncompared.dedup();
+
         Ok(Self {
             queue,
             loaded: executed,
@@ -150,7 +152,8 @@ impl Execution {
     /// Drops the bodies of the blocks that are not upcoming from memory. They must have been written.
     pub(crate) fn unload(&mut self, data: &mut BatchStore) {
         while let Some(height) = self.touched.pop_first() {
-            let block = height.0.checked_sub(self.executed.0 + 1).and_then(|place| self.queue.get(place as usize));
+            let position = height.0.checked_sub(self.executed.0 + 1);
+            let block = position.and_then(|position| self.queue.get(position as usize));
             if let Some(block) = block.filter(|block| !self.is_loaded(block)) {
                 data.release(block);
             }
@@ -187,6 +190,7 @@ impl Execution {
     /// Records that the effects up to `height`, which is executed, are written.
     pub(crate) fn note_sealed(&mut self, now: Millis, disk: &impl Disk, height: Height) -> Result<(), DiskError> {
         self.sealed = self.sealed.max(height.min(self.executed));
+
         let newest = checkpoint_height(self.sealed);
         if newest > self.checkpoint.height {
             let missing = || DiskError::Corrupt(format!("the checkpoint of executed block {newest} is missing"));
@@ -217,6 +221,7 @@ impl Execution {
         {
             self.checkpoint = named;
         }
+
         while let Some(named) = self.uncompared.pop_front_if(|named| named.height <= self.sealed) {
             if self.checkpoint_at(disk, named.height)?.is_some_and(|own| own != named) {
                 return Err(Halt::Diverged(named.height));

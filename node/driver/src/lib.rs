@@ -113,6 +113,7 @@ mod own_votes;
 mod pacing;
 mod peers;
 mod ports;
+mod proposing;
 mod pushes;
 mod quotas;
 mod requests;

@@ -29,6 +29,7 @@ const RESTART_GAP: u64 = 1 << 20;
 /// The most batches of one origin that a leader examines for a block: those it lists and those it asks about (D4).
 const EXAMINED_PER_ORIGIN_MAX: usize = LISTED_PER_ORIGIN_MAX + HELD_MAX;
 
+/// A batch's author, sequence number and digest.
 type Place = (PublicKey, u64, Digest);
 
 /// A batch in its queue.
@@ -86,13 +87,18 @@ impl OriginQueues {
 
     /// Returns the size in bytes of the batches that are not `taken`, or `None` if there are none.
     pub(crate) fn bytes_without(&self, taken: &BTreeSet<&Digest>) -> Option<usize> {
-        let waiting = |digest: &&Digest| {
-            let (author, sequence) = self.places.get(*digest)?;
-            self.waiting.get(&(*author, *sequence, **digest))
-        };
-        let (count, bytes) =
-            taken.iter().filter_map(waiting).fold((0, 0), |(count, bytes), batch| (count + 1, bytes + batch.bytes));
-        (count < self.len()).then(|| self.bytes - bytes)
+        let mut taken_count = 0;
+        let mut taken_bytes = 0;
+        for batch in taken.iter().filter_map(|digest| self.get(**digest)) {
+            taken_count += 1;
+            taken_bytes += batch.bytes;
+        }
+        (taken_count < self.len()).then(|| self.bytes - taken_bytes)
+    }
+
+    fn get(&self, digest: Digest) -> Option<&Waiting> {
+        let &(author, sequence) = self.places.get(&digest)?;
+        self.waiting.get(&(author, sequence, digest))
     }
 
     /// Returns every queued batch.
@@ -121,31 +127,42 @@ impl OriginQueues {
         taken: &BTreeSet<&Digest>,
         mut may: impl FnMut(Digest) -> bool,
     ) -> Vec<Vec<Candidate>> {
-        let of_origin = |author: PublicKey| {
-            let (mut last, mut skipped) = (self.ordered.get(&author).copied(), 0);
-            let mut candidates = Vec::new();
-            for (&(_, sequence, digest), &Waiting { since, arrival, bytes }) in self.of(author) {
-                if taken.contains(&digest) {
-                    last = Some(sequence);
-                    continue;
-                }
-                let follows = |last: u64| sequence <= last.saturating_add(1) || sequence - last > RESTART_GAP;
-                let has_turn = skipped == 0 && last.is_none_or(follows);
-                if may(digest) && (has_turn || now >= since.plus(GAP_TIMEOUT)) {
-                    last = Some(sequence);
-                    candidates.push(Candidate { digest, bytes, arrival });
-                } else {
-                    skipped += 1;
-                }
-                let is_enough =
-                    candidates.len() == LISTED_PER_ORIGIN_MAX || candidates.len() + skipped == EXAMINED_PER_ORIGIN_MAX;
-                if is_enough && !planted(Bug::OldestBatchesFirst) {
-                    break;
-                }
+        self.authors().map(|author| self.candidates_of(author, now, taken, &mut may)).collect()
+    }
+
+    fn candidates_of(
+        &self,
+        author: PublicKey,
+        now: Millis,
+        taken: &BTreeSet<&Digest>,
+        mut may: impl FnMut(Digest) -> bool,
+    ) -> Vec<Candidate> {
+        let mut candidates = Vec::new();
+        let mut last_listed = self.ordered.get(&author).copied();
+        let mut skipped = 0;
+
+        for (&(_, sequence, digest), &Waiting { since, arrival, bytes }) in self.of(author) {
+            if taken.contains(&digest) {
+                last_listed = Some(sequence);
+                continue;
             }
-            candidates
-        };
-        self.authors().map(of_origin).collect()
+
+            let is_next = skipped == 0 && last_listed.is_none_or(|last| leaves_no_gap(last, sequence));
+            let has_timed_out = now >= since.plus(GAP_TIMEOUT);
+            if may(digest) && (is_next || has_timed_out) {
+                last_listed = Some(sequence);
+                candidates.push(Candidate { digest, bytes, arrival });
+            } else {
+                skipped += 1;
+            }
+
+            let examined = candidates.len() + skipped;
+            let is_enough = candidates.len() == LISTED_PER_ORIGIN_MAX || examined == EXAMINED_PER_ORIGIN_MAX;
+            if is_enough && !planted(Bug::OldestBatchesFirst) {
+                break;
+            }
+        }
+        candidates
     }
 
     /// Returns the origins that have a queue.
@@ -157,6 +174,11 @@ impl OriginQueues {
     fn of(&self, author: PublicKey) -> Range<'_, Place, Waiting> {
         self.waiting.range((author, 0, Digest([0; 32]))..=end(author))
     }
+}
+
+/// Returns true if no batch is expected between these two sequence numbers of an origin.
+fn leaves_no_gap(last: u64, sequence: u64) -> bool {
+    sequence <= last.saturating_add(1) || sequence - last > RESTART_GAP
 }
 
 /// Returns the last possible place in an origin's queue.
@@ -180,6 +202,7 @@ impl Reminder {
             self.first = None;
             return Vec::new();
         };
+
         if self.first != Some(*first) {
             self.first = Some(*first);
             self.pause = GAP_TIMEOUT;
@@ -188,8 +211,10 @@ impl Reminder {
         if now < self.due {
             return Vec::new();
         }
+
         self.due = now.plus(self.pause);
         self.pause = (self.pause * 2).min(REMINDER_PAUSE_MAX);
+
         let late = queues.of(own).take_while(|(_, batch)| batch.since.plus(GAP_TIMEOUT) <= now);
         late.map(|((_, _, digest), _)| *digest).take(HELD_MAX).collect()
     }

@@ -28,7 +28,9 @@ pub(crate) struct Pacing {
 impl Pacing {
     /// Resets the reported load, because a new core assumes that there is no work.
     pub(crate) fn reset(&mut self) {
-        (self.work, self.much_work, self.pace) = (false, false, Pace::Normal);
+        self.work = false;
+        self.much_work = false;
+        self.pace = Pace::Normal;
         self.computed_from = None;
     }
 
@@ -61,6 +63,7 @@ impl Pacing {
     ) -> impl Iterator<Item = Event> + use<> {
         self.computed_from = Some(inputs);
         self.paused = paused;
+
         let much_work = waiting_bytes.is_some_and(|bytes| bytes >= MUCH_WORK_BYTES);
         let work = waiting_bytes.is_some() && !paused;
         let pace = if paused { Pace::Normal } else { self.requested };
@@ -69,7 +72,10 @@ impl Pacing {
             (work != self.work).then_some(Event::Work(work)),
             (pace != self.pace).then_some(Event::Pace(pace)),
         ];
-        (self.work, self.much_work, self.pace) = (work, much_work, pace);
+
+        self.work = work;
+        self.much_work = much_work;
+        self.pace = pace;
         events.into_iter().flatten()
     }
 

@@ -2,13 +2,13 @@
 
 use bizra_chain::{Batch, PublicKey};
 use bizra_simplex::planted::{Bug, planted};
-use bizra_simplex::types::{Digest, Height, View};
+use bizra_simplex::types::{Digest, Height, Millis, View};
 use bizra_simplex::{Certificate, Event, Message};
 
 use crate::availability::HELD_MAX;
 use crate::driver::{Destination, Driver, Halt, NodeIndex};
 use crate::ports::{Disk, Keys};
-use crate::wire::PeerMessage;
+use crate::wire::{PeerMessage, RANGE_BLOCKS_MAX};
 
 /// The rate-limit window for hints, in milliseconds. At most [`HELD_MAX`] of the missing batches that a peer mentions
 /// are requested in one window, because a peer can invent any number of digests.
@@ -17,23 +17,38 @@ const HINTS_INTERVAL: u64 = 250;
 /// If the network is more than this many blocks ahead, a range is requested even if no certificate shows the gap.
 const STATUS_GAP: u64 = 8;
 
+/// The hinted batches that were requested from one peer in the current rate-limit window.
+#[derive(Default)]
+pub(crate) struct HintWindow {
+    start: Millis,
+    requested: usize,
+}
+
+impl HintWindow {
+    /// Returns how many of the `wanted` requests may be sent now, and counts them.
+    fn take(&mut self, now: Millis, wanted: usize) -> usize {
+        if now >= self.start.plus(HINTS_INTERVAL) {
+            *self = Self { start: now, requested: 0 };
+        }
+
+        let limit = if planted(Bug::HintsUnbounded) { usize::MAX } else { HELD_MAX };
+        let allowed = wanted.min(limit.saturating_sub(self.requested));
+        self.requested += allowed;
+        allowed
+    }
+}
+
 impl<D: Disk, K: Keys> Driver<D, K> {
     /// Handles a batch from a peer (D1). The digest does not cover the signature, so any peer can attach a wrong
     /// signature to another validator's batch. Such a copy proves nothing, and is dropped before its digest is recorded
     /// anywhere. If the signature is valid and the batch is not, the origin is blamed.
     pub(crate) fn receive_batch(&mut self, from: NodeIndex, batch: Batch) -> Result<(), Halt> {
         let Some(origin) = self.author(&batch) else {
-            // Epochs can advance faster than their blocks are executed. If a batch's validators are no longer kept, its
-            // digest in a finalized block authenticates it.
-            let digest = (!self.execution.queue().is_empty()).then(|| self.digest_of(&batch));
-            match digest {
-                Some(digest) if self.keep_ordered(digest, &batch)? => self.note_batch(from, digest, &batch)?,
-                _ => self.keep_early(from, batch),
-            }
-            return Ok(());
+            return self.receive_batch_of_unknown_author(from, batch);
         };
+
         let digest = self.digest_of(&batch);
-        let waiting = self.undecided.values().map(|awaited| &awaited.block).chain(self.execution.queue());
+        let waiting = self.undecided.values().map(|pending| &pending.block).chain(self.execution.queue());
         if !self.data.wants(self.now, digest, &batch, origin, waiting) {
             // The signature is unchecked, so only the connection shows who is flooding.
             if self.is_origin(from, &batch) {
@@ -41,16 +56,33 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             }
             return Ok(self.note_batch(from, digest, &batch)?);
         }
-        if !planted(Bug::BatchSignatureUnchecked) && !self.keys.verify(&[(origin, digest.0.to_vec(), batch.signature)])
-        {
+
+        let is_signed =
+            planted(Bug::BatchSignatureUnchecked) || self.keys.verify(&[(origin, digest.0.to_vec(), batch.signature)]);
+        if !is_signed {
             return Ok(());
         }
         self.note_batch(from, digest, &batch)?;
+
         // If a finalized block orders the batch, a quorum has verified these exact bytes.
-        if !self.keep_ordered(digest, &batch)? && batch.fits(self.core.config().epoch) && !self.is_ordered(digest)? {
+        if !self.keep_ordered(digest, &batch)? && self.is_orderable(digest, &batch)? {
             self.data.start_check(self.now, digest, &batch, origin);
             self.verify_or_park(digest, batch);
         }
+        Ok(())
+    }
+
+    /// Epochs can advance faster than their blocks are executed. If a batch's validators are no longer kept, its digest
+    /// in a finalized block authenticates it. Any other such batch may belong to the next epoch.
+    fn receive_batch_of_unknown_author(&mut self, from: NodeIndex, batch: Batch) -> Result<(), Halt> {
+        if !self.execution.queue().is_empty() {
+            let digest = self.digest_of(&batch);
+            if self.keep_ordered(digest, &batch)? {
+                return Ok(self.note_batch(from, digest, &batch)?);
+            }
+        }
+
+        self.keep_early(from, batch);
         Ok(())
     }
 
@@ -65,60 +97,19 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 self.requests.note_range(from, &blocks);
                 self.turn.push_event(Event::Range(blocks, certificate));
             }
-            PeerMessage::Status(height) => {
-                let own = self.core.anchor().height();
-                self.catch_up.note_height(self.now, from, height, own);
-                if self.network_height().0 > own.0 + STATUS_GAP || (height > own && self.precedes_restart(own)) {
-                    self.catch_up.want_range(self.now);
-                }
-            }
-            // R2.
-            PeerMessage::FetchBlock(digest) => {
-                let block = match self.core.block(digest) {
-                    Some(block) => Some(block.clone()),
-                    None => match self.disk.height_of(digest)? {
-                        Some(height) => self.disk.finalized_block(height)?,
-                        None => None,
-                    },
-                };
-                if let Some(block) = block {
-                    self.turn.send(Destination::One(from), PeerMessage::Block(block));
-                }
-            }
+            PeerMessage::Status(height) => self.receive_status(from, height),
+            PeerMessage::FetchBlock(digest) => self.serve_block(from, digest)?,
             PeerMessage::FetchView(view) => self.serve_view(from, view),
-            // D2.
-            PeerMessage::FetchBatch(digest) => {
-                let batch = match self.data.get(digest) {
-                    Some(batch) => Some(batch.clone()),
-                    None => self.disk.batch(digest)?,
-                };
-                if let Some(batch) = batch.filter(|_| !planted(Bug::BatchNotServed)) {
-                    self.turn.send(Destination::One(from), PeerMessage::Batch(batch));
-                }
-            }
+            PeerMessage::FetchBatch(digest) => self.serve_batch(from, digest)?,
             PeerMessage::FetchRange(height) => self.serve_range(from, height)?,
             PeerMessage::Evidence(first, second) => self.receive_evidence(first, second),
-            // D4.
-            PeerMessage::FetchHeld(digests) => {
-                let (held, lacking): (Vec<_>, Vec<_>) =
-                    digests.into_iter().partition(|digest| self.data.get(*digest).is_some());
-                self.request_hinted(from, lacking);
-                if !held.is_empty() {
-                    self.turn.send(Destination::One(from), PeerMessage::Held(held));
-                }
-            }
+            PeerMessage::FetchHeld(digests) => self.serve_held(from, digests),
             PeerMessage::Held(digests) => {
                 if let Some(from) = self.roster().and_then(|roster| roster.validator(from)) {
                     self.availability.note(from, &digests);
                 }
             }
-            // S5: a node responds even while its own query is open, so that a restart of all nodes cannot deadlock.
-            PeerMessage::FetchHighestVote(key) => {
-                // The sender has just started, and should not sign before it knows the network's height.
-                self.turn.send(Destination::One(from), PeerMessage::Status(self.core.anchor().height()));
-                let highest = self.signer.highest_vote(key);
-                self.turn.send(Destination::One(from), PeerMessage::HighestVote(key, highest));
-            }
+            PeerMessage::FetchHighestVote(key) => self.serve_highest_vote(from, key),
             PeerMessage::HighestVote(key, highest) => self.note_highest_vote_response(from, key, highest),
             // The node serves and downloads snapshots outside the driver.
             PeerMessage::FetchBoundaries(_)
@@ -133,6 +124,64 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         Ok(())
     }
 
+    fn receive_status(&mut self, from: NodeIndex, height: Height) {
+        let own = self.core.anchor().height();
+        self.catch_up.note_height(self.now, from, height, own);
+
+        let is_behind = self.network_height().0 > own.0 + STATUS_GAP;
+        if is_behind || (height > own && self.precedes_restart(own)) {
+            self.catch_up.want_range(self.now);
+        }
+    }
+
+    /// R2: sends a block from the core or from the finalized chain.
+    fn serve_block(&mut self, to: NodeIndex, digest: Digest) -> Result<(), Halt> {
+        let block = match self.core.block(digest) {
+            Some(block) => Some(block.clone()),
+            None => match self.disk.height_of(digest)? {
+                Some(height) => self.disk.finalized_block(height)?,
+                None => None,
+            },
+        };
+
+        if let Some(block) = block {
+            self.turn.send(Destination::One(to), PeerMessage::Block(block));
+        }
+        Ok(())
+    }
+
+    /// D2: sends a batch from memory or from disk.
+    fn serve_batch(&mut self, to: NodeIndex, digest: Digest) -> Result<(), Halt> {
+        let batch = match self.data.get(digest) {
+            Some(batch) => Some(batch.clone()),
+            None => self.disk.batch(digest)?,
+        };
+
+        if let Some(batch) = batch.filter(|_| !planted(Bug::BatchNotServed)) {
+            self.turn.send(Destination::One(to), PeerMessage::Batch(batch));
+        }
+        Ok(())
+    }
+
+    /// D4: reports which of these batches are held, and requests the others.
+    fn serve_held(&mut self, to: NodeIndex, digests: Vec<Digest>) {
+        let (held, lacking): (Vec<_>, Vec<_>) =
+            digests.into_iter().partition(|digest| self.data.get(*digest).is_some());
+        self.request_hinted(to, lacking);
+        if !held.is_empty() {
+            self.turn.send(Destination::One(to), PeerMessage::Held(held));
+        }
+    }
+
+    /// S5: a node responds even while its own query is open, so that a restart of all nodes cannot deadlock.
+    fn serve_highest_vote(&mut self, to: NodeIndex, key: PublicKey) {
+        // The sender has just started, and should not sign before it knows the network's height.
+        self.turn.send(Destination::One(to), PeerMessage::Status(self.core.anchor().height()));
+
+        let highest = self.signer.highest_vote(key);
+        self.turn.send(Destination::One(to), PeerMessage::HighestVote(key, highest));
+    }
+
     /// Requests batches that a peer is about to order. It serves them, so they are requested once, only from it, and
     /// with a rate limit. During a catch-up, hints are outdated or name batches that are on their way.
     fn request_hinted(&mut self, from: NodeIndex, mut lacking: Vec<Digest>) {
@@ -141,14 +190,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         if is_behind || self.catch_up.is_delayed(self.now, from) || self.requests.pushes.may_have_backlog(self.now) {
             return;
         }
-        let asked = self.hinted.entry(from).or_default();
-        if self.now >= asked.0.plus(HINTS_INTERVAL) {
-            *asked = (self.now, 0);
-        }
-        let bound = if planted(Bug::HintsUnbounded) { usize::MAX } else { HELD_MAX };
-        let allowance = bound.saturating_sub(asked.1);
-        asked.1 += lacking.len().min(allowance);
-        for digest in lacking.into_iter().take(allowance) {
+
+        let allowed = self.hinted.entry(from).or_default().take(self.now, lacking.len());
+        for digest in lacking.into_iter().take(allowed) {
             self.turn.send(Destination::One(from), PeerMessage::FetchBatch(digest));
         }
     }
@@ -160,14 +204,17 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         if key.is_some_and(|key| nodes.get(&key) == Some(&node)) {
             return;
         }
+
         nodes.retain(|_, holder| *holder != node);
         if let Some(key) = key {
             nodes.insert(key, node);
         }
+
         // Discard what the peer sent under its previous identity.
         self.catch_up.remove_peer(node);
         self.early.remove(&node);
         self.hinted.remove(&node);
+
         for roster in self.rosters.values_mut() {
             roster.locate(&self.settings.nodes);
         }
@@ -190,18 +237,24 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let mut proven = None;
         let top = self.core.anchor().height();
         let mut height = Height(from.0.max(1));
-        let mut ended = false;
-        // Stop at the maximum range length or the end of the epoch, but continue until a finalization covers the
-        // blocks.
-        while height <= top && !ended && (proven.is_none() || (blocks.len() as u64) < crate::wire::RANGE_BLOCKS_MAX) {
+        let mut has_epoch_ended = false;
+
+        while height <= top && !has_epoch_ended {
+            // A range exceeds its maximum length until a finalization covers the blocks.
+            let is_full = blocks.len() as u64 >= RANGE_BLOCKS_MAX;
+            if is_full && proven.is_some() {
+                break;
+            }
+
             let Some(block) = self.disk.finalized_block(height)? else { break };
-            ended = self.settings.restarts.after(&block).is_some();
+            has_epoch_ended = self.settings.restarts.after(&block).is_some();
             blocks.push(block);
             if let Some(certificate) = self.disk.finalization(height)? {
                 proven = Some((blocks.len(), certificate));
             }
             height = height.next();
         }
+
         if let Some((count, certificate)) = proven.filter(|_| !planted(Bug::RangeNotServed)) {
             blocks.truncate(count);
             self.turn.send(Destination::One(to), PeerMessage::Range(blocks, certificate));

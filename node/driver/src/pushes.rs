@@ -57,8 +57,11 @@ struct Recovery {
 
 impl Recovery {
     fn new(now: Millis, first: &Block, grace_milliseconds: u64) -> Self {
-        let (first_deadline, ends) = (now.plus(grace_milliseconds), now.plus(RECOVERY_LINGER));
-        Self { first_deadline, first_block_milliseconds: first.time_milliseconds, ends }
+        Self {
+            first_deadline: now.plus(grace_milliseconds),
+            first_block_milliseconds: first.time_milliseconds,
+            ends: now.plus(RECOVERY_LINGER),
+        }
     }
 
     fn deadline(&self, block: &Block) -> Millis {
@@ -93,15 +96,19 @@ impl Pushes {
         if planted(Bug::RequestsRepeated) {
             return;
         }
+
         if is_behind {
-            self.recovery.get_or_insert(Recovery::new(now, next, BEHIND_GRACE)).ends = now.plus(RECOVERY_LINGER);
+            let recovery = self.recovery.get_or_insert(Recovery::new(now, next, BEHIND_GRACE));
+            recovery.ends = now.plus(RECOVERY_LINGER);
         } else if self.recovery.take_if(|recovery| now >= recovery.ends).is_some() {
             self.latest.clear();
         }
+
         if self.duplicate_bytes > DUPLICATE_BYTES_MAX {
             self.duplicate_bytes = 0;
             let is_allowed = self.refilled < now.plus((RECOVERY_BURST - 1) * RECOVERY_INTERVAL);
-            if is_allowed && self.recovery.is_none_or(|recovery| recovery.deadline(next) <= now.plus(VOTE_DELAY)) {
+            let is_deadline_near = self.recovery.is_none_or(|recovery| recovery.deadline(next) <= now.plus(VOTE_DELAY));
+            if is_allowed && is_deadline_near {
                 self.refilled = self.refilled.max(now).plus(RECOVERY_INTERVAL);
                 self.recovery = Some(Recovery::new(now, next, DUPLICATES_GRACE));
             }
@@ -111,7 +118,8 @@ impl Pushes {
     /// Records the push of a body that was also requested.
     pub(crate) fn note_duplicate(&mut self, now: Millis, bytes: usize) {
         let earlier = if now < self.last_duplicate.plus(IDLE_TIMEOUT) { self.duplicate_bytes } else { 0 };
-        (self.duplicate_bytes, self.last_duplicate) = (earlier + bytes, now);
+        self.duplicate_bytes = earlier + bytes;
+        self.last_duplicate = now;
     }
 
     /// A response to a hint or to a repeated request looks like a push. The origin's next push corrects that.
@@ -138,7 +146,10 @@ impl Pushes {
 
     fn expected_until<'a>(&self, block: &Block, pushes: impl Iterator<Item = &'a Push>) -> Millis {
         let idle = pushes.map(|push| push.arrived.plus(IDLE_TIMEOUT)).max();
-        idle.min(self.recovery.map(|recovery| recovery.deadline(block))).unwrap_or_default()
+        match (idle, self.recovery) {
+            (Some(idle), Some(recovery)) => idle.min(recovery.deadline(block)),
+            _ => Millis(0),
+        }
     }
 }
 

@@ -5,6 +5,7 @@ use bizra_chain::Batch;
 use bizra_simplex::Block;
 use bizra_simplex::types::{Digest, Height, Millis, ValidatorIndex};
 
+use crate::data::BatchStore;
 use crate::driver::{Destination, Driver, NodeIndex};
 use crate::ports::{Disk, DiskError, Keys};
 use crate::pushes::{Push, Pushes};
@@ -23,14 +24,39 @@ const RANGE_TIMEOUT: u64 = 400;
 const BODY_BYTES: usize = 4 << 10;
 const RANGE_BYTES: usize = 32 << 10;
 
+/// A range that the core has yet to verify.
+struct ReceivedRange {
+    peer: NodeIndex,
+    first: Height,
+    last: Height,
+}
+
+/// The peers that can serve finalized blocks and their bodies, as in [`Sources`].
+struct Peers {
+    likely: Vec<NodeIndex>,
+    fallback: Vec<NodeIndex>,
+}
+
+impl Peers {
+    fn sources(&self) -> Sources<'_> {
+        Sources { holder: None, likely: &self.likely, fallback: &self.fallback }
+    }
+}
+
+/// Blocks whose missing bodies share one window of requests.
+struct BodyList<'a> {
+    blocks: Vec<&'a Block>,
+    sources: Sources<'a>,
+}
+
 /// The driver's requests in flight.
 pub(crate) struct Requests {
     bodies: Scheduler<Digest>,
     ranges: Scheduler<Height>,
     /// The first height of the range that was requested last, until it arrives.
     range: Option<Height>,
-    /// The sender and the first and last heights of each range of this turn.
-    received_ranges: Vec<(NodeIndex, Height, Height)>,
+    /// The ranges of this turn.
+    received_ranges: Vec<ReceivedRange>,
     pub(crate) pushes: Pushes,
 }
 
@@ -50,7 +76,7 @@ impl Requests {
         if let Some((first, last)) = blocks.first().zip(blocks.last())
             && self.ranges.awaits(first.height, from)
         {
-            self.received_ranges.push((from, first.height, last.height));
+            self.received_ranges.push(ReceivedRange { peer: from, first: first.height, last: last.height });
         }
     }
 }
@@ -66,9 +92,11 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         if is_response || !self.is_origin(from, batch) {
             return Ok(());
         }
+
         if self.requests.bodies.has_requested(digest) {
             self.requests.pushes.note_duplicate(self.now, batch.bytes());
         }
+
         if self.requests.pushes.is_recovering() {
             let height = match self.execution.block_ordering(digest) {
                 Some(block) => Some(block.height),
@@ -83,36 +111,39 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// does not wait for the bodies of any other block.
     pub(crate) fn request_bodies(&mut self) -> Option<Millis> {
         let now = self.now;
-        let (anchor, is_behind) = (&self.core.anchor().block, self.execution.is_behind());
-        self.requests.pushes.update(now, self.execution.undispatched().next().unwrap_or(anchor), is_behind);
+        let anchor = &self.core.anchor().block;
+        let is_behind = self.execution.is_behind();
+        let next = self.execution.undispatched().next().unwrap_or(anchor);
+        self.requests.pushes.update(now, next, is_behind);
         if !self.data.is_fetching() {
             return None;
         }
-        let (validators, (likely, fallback)) = (self.other_validators(), self.peers_above(self.executed()));
-        let mut lists: Vec<(Vec<&Block>, Sources<'_>)> = Vec::new();
-        for pending in self.undecided.values().filter(|_| !is_behind) {
-            let sources = Sources { holder: self.peer_of(pending.leader), likely: &validators, fallback: &[] };
-            lists.push((vec![&pending.block], sources));
-        }
-        let sources = Sources { holder: None, likely: &likely, fallback: &fallback };
-        lists.push((self.execution.upcoming().collect(), sources));
 
-        let (Requests { bodies, pushes, .. }, data) = (&mut self.requests, &self.data);
-        let pushes = &*pushes;
+        let validators = self.other_validators();
+        let peers_ahead = self.peers_above(self.executed());
+        let mut lists = Vec::new();
+        if !is_behind {
+            for pending in self.undecided.values() {
+                let sources = Sources { holder: self.peer_of(pending.leader), likely: &validators, fallback: &[] };
+                lists.push(BodyList { blocks: vec![&pending.block], sources });
+            }
+        }
+        lists.push(BodyList { blocks: self.execution.upcoming().collect(), sources: peers_ahead.sources() });
+
         let mut wakes = Vec::new();
-        for (blocks, sources) in lists {
-            let missing = blocks.into_iter().flat_map(|block| {
-                let delay = if block.height > anchor.height { Pushes::due_for_vote } else { Pushes::due_for_execution };
-                block
-                    .batches
-                    .iter()
-                    .filter_map(move |digest| Some((*digest, delay(pushes, block, data.fetch_due(*digest)?))))
-            });
+        for BodyList { blocks, sources } in lists {
+            // The scheduler reads only as much of the list as fits its window.
+            let pushes = &self.requests.pushes;
+            let missing = blocks.into_iter().flat_map(|block| missing_bodies(block, anchor.height, &self.data, pushes));
             let due = missing.filter_map(|(digest, due)| {
-                wakes.extend((now < due).then_some(due));
-                (due <= now).then_some(digest)
+                if now < due {
+                    wakes.push(due);
+                    return None;
+                }
+                Some(digest)
             });
-            let schedule = bodies.schedule(now, due, sources);
+
+            let schedule = self.requests.bodies.schedule(now, due, sources);
             wakes.extend(schedule.timeout);
             for (peer, digest) in schedule.requests {
                 self.turn.send(Destination::One(peer), PeerMessage::FetchBatch(digest));
@@ -124,18 +155,23 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// Requests the next finalized blocks if that is due, and returns when to check again.
     pub(crate) fn request_range(&mut self) -> Option<Millis> {
         self.judge_ranges();
-        let (now, own, due) = (self.now, self.core.anchor().height(), self.catch_up.range_due()?);
+
+        let now = self.now;
+        let due = self.catch_up.range_due()?;
         let in_flight = self.requests.range.and_then(|first| self.requests.ranges.deadline(now, first));
         if now < due || in_flight.is_some() {
             return in_flight.max(Some(due));
         }
-        self.catch_up.note_range_requested(now, self.network_height() > own || self.precedes_restart(own));
+
+        let own = self.core.anchor().height();
+        let is_behind = self.network_height() > own || self.precedes_restart(own);
+        self.catch_up.note_range_requested(now, is_behind);
+
         // Blocks after the end of an epoch cannot be verified until this node has executed enough to know the next
         // validators.
         if self.execution.queue().len() < WAITING_BLOCKS_MAX && !self.core.is_over() {
-            let (likely, fallback) = self.peers_above(own);
-            let sources = Sources { holder: None, likely: &likely, fallback: &fallback };
-            for (peer, first) in self.requests.ranges.schedule(now, [own.next()], sources).requests {
+            let peers = self.peers_above(own);
+            for (peer, first) in self.requests.ranges.schedule(now, [own.next()], peers.sources()).requests {
                 self.requests.range = Some(first);
                 self.turn.send(Destination::One(peer), PeerMessage::FetchRange(first));
             }
@@ -145,28 +181,35 @@ impl<D: Disk, K: Keys> Driver<D, K> {
 
     /// Reports this turn's ranges to the scheduler. A peer that sends few blocks quickly must not become its favorite.
     fn judge_ranges(&mut self) {
-        for (peer, first, last) in std::mem::take(&mut self.requests.received_ranges) {
+        for ReceivedRange { peer, first, last } in std::mem::take(&mut self.requests.received_ranges) {
             let anchor = &self.core.anchor().block;
             let expected = self.network_height().0.min(first.0 + RANGE_BLOCKS_MAX / 2).max(last.0);
-            if anchor.height.0 >= expected || (anchor.height == last && anchor.boundary.is_some()) {
+            let ends_epoch = anchor.height == last && anchor.boundary.is_some();
+            if anchor.height.0 >= expected || ends_epoch {
                 self.requests.ranges.delivered(self.now, first, peer, RANGE_BYTES);
             } else {
                 self.requests.ranges.refused(self.now, first, peer);
             }
+
             self.requests.range.take_if(|requested| *requested == first && first <= anchor.height);
         }
     }
 
     /// Returns the peers that probably have the block after `height`, and those that may have it. Responses are
     /// verified, so a peer need not be a validator: all keys of this node's epoch may have been replaced since.
-    fn peers_above(&self, height: Height) -> (Vec<NodeIndex>, Vec<NodeIndex>) {
+    fn peers_above(&self, height: Height) -> Peers {
         if !self.catch_up.sources.is_empty() {
-            return (self.catch_up.sources.clone(), Vec::new());
+            return Peers { likely: self.catch_up.sources.clone(), fallback: Vec::new() };
         }
+
         let ahead = self.catch_up.heights(self.now).filter(|(_, reported)| *reported > height);
-        let (ahead, mut validators): (Vec<_>, _) = (ahead.map(|(node, _)| node).collect(), self.other_validators());
-        validators.retain(|node| ahead.is_empty() || self.catch_up.is_live(self.now, *node));
-        (ahead, validators)
+        let likely: Vec<NodeIndex> = ahead.map(|(node, _)| node).collect();
+
+        let mut fallback = self.other_validators();
+        if !likely.is_empty() {
+            fallback.retain(|node| self.catch_up.is_live(self.now, *node));
+        }
+        Peers { likely, fallback }
     }
 
     /// Returns the other validators that have reported recently, or all of them if none has.
@@ -182,10 +225,27 @@ impl<D: Disk, K: Keys> Driver<D, K> {
 
     /// Chooses the peer for a block or a certificate that the core wants. The core repeats these small requests itself.
     pub(crate) fn choose_peer(&mut self, hint: Option<ValidatorIndex>) -> Option<NodeIndex> {
-        hint.and_then(|hint| self.peer_of(hint)).or_else(|| {
-            let validators = self.other_validators();
-            let peers = if validators.is_empty() { self.peers_above(self.executed()).0 } else { validators };
-            self.catch_up.pick(&peers)
-        })
+        if let Some(peer) = hint.and_then(|hint| self.peer_of(hint)) {
+            return Some(peer);
+        }
+
+        let validators = self.other_validators();
+        let peers = if validators.is_empty() { self.peers_above(self.executed()).likely } else { validators };
+        self.catch_up.pick(&peers)
     }
+}
+
+/// Returns the bodies that a block lacks, each with the time from which it may be requested.
+fn missing_bodies(
+    block: &Block,
+    finalized: Height,
+    data: &BatchStore,
+    pushes: &Pushes,
+) -> impl Iterator<Item = (Digest, Millis)> {
+    let awaits_vote = block.height > finalized;
+    block.batches.iter().filter_map(move |digest| {
+        let due = data.fetch_due(*digest)?;
+        let delayed = if awaits_vote { pushes.due_for_vote(block, due) } else { pushes.due_for_execution(block, due) };
+        Some((*digest, delayed))
+    })
 }

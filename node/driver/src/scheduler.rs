@@ -24,6 +24,16 @@ const LATENCY_LIFETIME: u64 = 20;
 const REQUEST_LIFETIME: u64 = 120;
 const FAILURE_LIFETIME: u64 = 120;
 
+/// The wait assumed for each request to a peer without a response time, in milliseconds. It exceeds every measured
+/// wait, so such a peer gets one request, and more only if no peer has a response time.
+const UNMEASURED_WAIT: u64 = 1 << 32;
+
+/// The timeout exceeds its minimum by this multiple of the expected response time.
+const TIMEOUT_FACTOR: u64 = 2;
+
+/// In each round, an item takes this many times as much of the window as in the round before.
+const WINDOW_SHARE_GROWTH: usize = 4;
+
 /// The peers that may have the items of a list.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sources<'a> {
@@ -63,6 +73,27 @@ struct Item {
     round: usize,
 }
 
+/// The requests in flight for one list.
+#[derive(Default)]
+struct InFlight {
+    by_peer: BTreeMap<NodeIndex, u64>,
+    first_deadline: Option<Millis>,
+}
+
+/// How suitable a peer is for a request. The fields are compared in order, and the lowest rank wins.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    /// How often the peer was asked for this item.
+    attempts: usize,
+    is_not_holder: bool,
+    /// A peer without a failure comes first, and then the one whose failure is oldest.
+    last_failure: Option<Millis>,
+    is_fallback: bool,
+    wait_milliseconds: u64,
+    /// A pseudo-random number that spreads the requests over equal peers.
+    tie_breaker: u64,
+}
+
 /// Schedules the requests for one kind of item, identified by `K`.
 #[derive(Debug)]
 pub struct Scheduler<K> {
@@ -97,49 +128,61 @@ impl<K: Copy + Ord> Scheduler<K> {
         self.forget_old(now);
         let timeout = self.timeout_for(sources);
         self.timeout_milliseconds = timeout;
-        let (mut free, mut due, mut deadlines) = (self.window.requests(), Vec::new(), Vec::new());
-        let mut loads: BTreeMap<NodeIndex, u64> = BTreeMap::new();
+
+        // Divide the start of the list into the items that are in flight and those that need a request.
+        let mut in_flight = InFlight::default();
+        let mut due = Vec::new();
+        let mut free = self.window.requests();
         for key in missing {
             let item = self.items.get(&key);
             match item.and_then(|item| item.in_flight(now, timeout)) {
-                Some((peer, deadline)) => {
-                    *loads.entry(peer).or_default() += 1;
-                    deadlines.push(deadline);
-                }
+                Some((peer, deadline)) => in_flight.add(peer, deadline),
                 None => due.push(key),
             }
-            // The responses to earlier rounds may still arrive, so they count too.
-            free = free.saturating_sub(1 << item.map_or(0, |item| 2 * item.round));
+
+            free = free.saturating_sub(item.map_or(1, Item::window_share));
             if free == 0 {
                 self.window.note_full(now);
                 break;
             }
         }
+
         let mut requests = Vec::new();
         for key in due {
-            let Some(peer) = self.choose(now, key, sources, &loads) else { break };
-            *loads.entry(peer).or_default() += 1;
+            let Some(peer) = self.choose(now, key, sources, &in_flight) else { break };
             let item = self.items.entry(key).or_default();
             item.note_sent(now, peer);
-            deadlines.push(item.deadline(timeout));
+            in_flight.add(peer, item.deadline(timeout));
             requests.push((peer, key));
         }
-        Schedule { requests, timeout: deadlines.into_iter().min() }
+
+        Schedule { requests, timeout: in_flight.first_deadline }
     }
 
     /// Chooses the peer that should respond soonest. No peer is asked for an item again before all others have been.
-    fn choose(&self, now: Millis, key: K, sources: Sources<'_>, loads: &BTreeMap<NodeIndex, u64>) -> Option<NodeIndex> {
+    fn choose(&self, now: Millis, key: K, sources: Sources<'_>, in_flight: &InFlight) -> Option<NodeIndex> {
         let item = self.items.get(&key);
         let likely = sources.holder.iter().chain(sources.likely).map(|peer| (*peer, false));
-        let rank = |&(peer, is_fallback): &(NodeIndex, bool)| {
-            let asked = item.and_then(|item| item.attempts.get(&peer)).map_or(0, |attempts| attempts.count);
-            let load = loads.get(&peer).copied().unwrap_or_default();
-            // A peer without a response time gets one request, and more only if no peer has one.
-            let wait = self.latencies.get(&peer).map_or(load << 32, |latency| (load + 1) * (latency.recent + 1));
-            let tie = scatter(now.0 << 16 | u64::from(peer));
-            (asked, Some(peer) != sources.holder, self.failures.get(&peer), is_fallback, wait, tie)
-        };
-        likely.chain(sources.fallback.iter().map(|peer| (*peer, true))).min_by_key(rank).map(|(peer, _)| peer)
+        let fallback = sources.fallback.iter().map(|peer| (*peer, true));
+
+        let best = likely.chain(fallback).min_by_key(|&(peer, is_fallback)| Rank {
+            attempts: item.map_or(0, |item| item.attempts_at(peer)),
+            is_not_holder: Some(peer) != sources.holder,
+            last_failure: self.failures.get(&peer).copied(),
+            is_fallback,
+            wait_milliseconds: self.expected_wait(peer, in_flight.at(peer)),
+            tie_breaker: scatter((now.0 << NodeIndex::BITS) | u64::from(peer)),
+        });
+        best.map(|(peer, _)| peer)
+    }
+
+    /// Estimates how many milliseconds a peer needs for a new request, behind the `queued` ones.
+    fn expected_wait(&self, peer: NodeIndex, queued: u64) -> u64 {
+        match self.latencies.get(&peer) {
+            // The extra millisecond makes the queue count even for a peer that responds immediately.
+            Some(latency) => (queued + 1) * (latency.recent + 1),
+            None => queued * UNMEASURED_WAIT,
+        }
     }
 
     /// Returns true if this peer owes a response for the item, even one that has timed out.
@@ -163,9 +206,11 @@ impl<K: Copy + Ord> Scheduler<K> {
         let Some(sent) = item.attempts.get_mut(&peer).and_then(|attempts| attempts.unanswered.take()) else {
             return false;
         };
+
         // A timeout alone is not held against a peer, because a Byzantine leader can list items that do not exist.
         let overtaken = item.attempts.iter().filter(|(_, other)| other.unanswered.is_some_and(|other| other < sent));
         self.failures.extend(overtaken.map(|(other, _)| (*other, now)));
+
         let latency = self.latencies.entry(peer).or_insert_with(|| Latency::new(sent, now));
         self.window.note_response(latency, sent, now, bytes);
         true
@@ -186,42 +231,73 @@ impl<K: Copy + Ord> Scheduler<K> {
         if planted(Bug::RequestsRepeated) {
             return self.timeout_min_milliseconds;
         }
+
         let peers = if sources.fallback.is_empty() { sources.likely } else { sources.fallback };
         let time_of = |peer| self.latencies.get(peer).map_or(0, |latency| latency.recent);
         let mut times: Vec<u64> = peers.iter().map(time_of).collect();
         times.sort_unstable();
         let median = times.get(times.len().saturating_sub(1) / 2).copied().unwrap_or_default();
-        self.timeout_min_milliseconds + 2 * median.max(self.window.transfer_milliseconds())
+
+        let response_time = median.max(self.window.transfer_milliseconds());
+        self.timeout_min_milliseconds + TIMEOUT_FACTOR * response_time
     }
 
     fn forget_old(&mut self, now: Millis) {
         if now < self.next_cleanup {
             return;
         }
+
         let unit = self.timeout_min_milliseconds;
         self.next_cleanup = now.plus(unit);
+
         self.items.retain(|_, item| now < item.sent.plus(REQUEST_LIFETIME * unit));
         self.latencies.retain(|_, latency| now < latency.measured.plus(LATENCY_LIFETIME * unit));
         self.failures.retain(|_, failed| now < failed.plus(FAILURE_LIFETIME * unit));
     }
 }
 
+impl InFlight {
+    fn add(&mut self, peer: NodeIndex, deadline: Millis) {
+        *self.by_peer.entry(peer).or_default() += 1;
+        self.first_deadline = Some(self.first_deadline.map_or(deadline, |first| first.min(deadline)));
+    }
+
+    fn at(&self, peer: NodeIndex) -> u64 {
+        self.by_peer.get(&peer).copied().unwrap_or_default()
+    }
+}
+
 impl Item {
+    fn attempts_at(&self, peer: NodeIndex) -> usize {
+        self.attempts.get(&peer).map_or(0, |attempts| attempts.count)
+    }
+
+    /// Returns the number of requests as which the item counts. The responses to earlier rounds may still arrive.
+    fn window_share(&self) -> usize {
+        WINDOW_SHARE_GROWTH.pow(self.round as u32)
+    }
+
     fn note_sent(&mut self, now: Millis, peer: NodeIndex) {
         // A peer that appears late joins the current round. Otherwise it alone would be asked until it had caught up.
         let highest = self.attempts.values().map(|attempts| attempts.count).max().unwrap_or_default();
         let attempts = self.attempts.entry(peer).or_default();
         self.round = if planted(Bug::RequestsRepeated) { 0 } else { attempts.count.min(BACKOFF_DOUBLINGS_MAX) };
         *attempts = Attempts { count: highest.max(attempts.count + 1), unanswered: Some(now) };
-        (self.peer, self.sent) = (Some(peer), now);
+
+        self.peer = Some(peer);
+        self.sent = now;
     }
 
     fn deadline(&self, timeout_milliseconds: u64) -> Millis {
-        self.sent.plus(timeout_milliseconds + (BACKOFF << self.round) - BACKOFF)
+        // The pause is 0, 1, 3 and then 7 times the unit.
+        let pause = (BACKOFF << self.round) - BACKOFF;
+        self.sent.plus(timeout_milliseconds + pause)
     }
 
     fn in_flight(&self, now: Millis, timeout_milliseconds: u64) -> Option<(NodeIndex, Millis)> {
-        Some((self.peer?, self.deadline(timeout_milliseconds))).filter(|(_, deadline)| now < *deadline)
+        let peer = self.peer?;
+        let deadline = self.deadline(timeout_milliseconds);
+        (now < deadline).then_some((peer, deadline))
     }
 }
 

@@ -25,6 +25,15 @@ pub(crate) struct Candidate {
     pub(crate) arrival: u64,
 }
 
+/// An origin that waits for its next place. The fields are compared in order, and the lowest turn is served first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct OriginTurn {
+    share_bytes: usize,
+    origin: usize,
+    /// The number of its batches that have a place.
+    listed: usize,
+}
+
 /// Returns the batches of the block in `view`. Each element of `origins` has one origin's candidates in sequence order.
 pub(crate) fn select(mut origins: Vec<Vec<Candidate>>, view: View) -> Vec<Digest> {
     if planted(Bug::OldestBatchesFirst) {
@@ -32,10 +41,12 @@ pub(crate) fn select(mut origins: Vec<Vec<Candidate>>, view: View) -> Vec<Digest
         all.sort_by_key(|candidate| candidate.arrival);
         return all.iter().map(|candidate| candidate.digest).take(BATCHES_PER_BLOCK_MAX).collect();
     }
+
     // The first turn rotates, because a full block may have no place for the last origins.
     let first = view.0.checked_rem(origins.len() as u64).unwrap_or_default();
     origins.rotate_left(first as usize);
     let mut places = allocate(&origins);
+
     // An account may have sent consecutive transactions to different validators, so the origins are interleaved as
     // their batches arrived. Within an origin, the sequence decides.
     places.sort_unstable();
@@ -46,17 +57,24 @@ pub(crate) fn select(mut origins: Vec<Vec<Candidate>>, view: View) -> Vec<Digest
 /// Gives each place to the origin with the smallest share so far, which is round-robin for all but very large batches.
 /// Returns the arrival and the origin of each batch that has a place.
 fn allocate(origins: &[Vec<Candidate>]) -> Vec<(u64, usize)> {
-    let mut turns: BinaryHeap<_> = (0..origins.len()).map(|origin| Reverse((0, origin, 0))).collect();
-    let (mut places, mut free_bytes) = (Vec::new(), BLOCK_BYTES_MAX);
+    let first_turns = (0..origins.len()).map(|origin| Reverse(OriginTurn { share_bytes: 0, origin, listed: 0 }));
+    let mut turns: BinaryHeap<_> = first_turns.collect();
+    let mut places = Vec::new();
+    let mut free_bytes = BLOCK_BYTES_MAX;
+
     while places.len() < BATCHES_PER_BLOCK_MAX
-        && let Some(Reverse((share, origin, listed))) = turns.pop()
+        && let Some(Reverse(mut turn)) = turns.pop()
     {
-        let next = origins.get(origin).and_then(|candidates| candidates.get(listed));
-        if let Some(next) = next.filter(|next| next.bytes <= free_bytes) {
-            free_bytes -= next.bytes;
-            places.push((next.arrival, origin));
-            turns.push(Reverse((share + next.bytes.max(SHARE_BYTES_MIN), origin, listed + 1)));
-        }
+        // An origin gets no further turn once it has no batch left, or its next one does not fit.
+        let next = origins.get(turn.origin).and_then(|candidates| candidates.get(turn.listed));
+        let Some(next) = next.filter(|next| next.bytes <= free_bytes) else { continue };
+
+        free_bytes -= next.bytes;
+        places.push((next.arrival, turn.origin));
+
+        turn.share_bytes += next.bytes.max(SHARE_BYTES_MIN);
+        turn.listed += 1;
+        turns.push(Reverse(turn));
     }
     places
 }

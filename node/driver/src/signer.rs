@@ -29,7 +29,7 @@ pub(crate) struct Signer {
     stamp: PublicKey,
     /// When all peers were last queried for this key's highest vote.
     last_query: Option<Millis>,
-    /// Returns true if the current core has been notified that it may sign.
+    /// The current core has been notified that it may sign.
     released: bool,
     highest_votes: BTreeMap<PublicKey, SignedVote>,
     /// The keys whose entry in `highest_votes` is not on disk yet.
@@ -82,7 +82,8 @@ impl Signer {
     /// A node that only followed that epoch queries its peers again (S5).
     pub(crate) fn enter_epoch(&mut self, ended: Epoch, fence: Fence, config: &Config) {
         let voted = self.record.as_ref().is_some_and(|record| record.knows(ended));
-        if !(matches!(self.lock, Lock::Open) && voted && config.me.is_some()) {
+        let stays_open = matches!(self.lock, Lock::Open) && voted && config.me.is_some();
+        if !stays_open {
             self.lock = Lock::new(fence, config.me, &config.validators);
             self.last_query = None;
         }

@@ -11,6 +11,7 @@
 //! vote follow it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
 use std::sync::Arc;
 
 use bizra_chain::codec::{Reader, Write};
@@ -26,10 +27,17 @@ pub const BLOCK_BYTES: usize = 4_096;
 pub const SLOTS: u64 = 256;
 
 /// Blocks of the file: two header copies and two copies of every slot.
-pub const FILE_BLOCKS: u64 = 2 + 2 * SLOTS;
+pub const FILE_BLOCKS: u64 = HEADER_BLOCKS + 2 * SLOTS;
 
 /// The maximum number of votes in a slot. A turn usually signs only a few.
 pub const VOTES_PER_SLOT_MAX: usize = 64;
+
+/// The number of blocks before the first slot.
+const HEADER_BLOCKS: u64 = 2;
+
+/// The offsets in a block, which starts with the length of its body.
+const CHECKSUM_OFFSET: usize = 2;
+const BODY_OFFSET: usize = 6;
 
 const MAGIC: &[u8; 8] = b"BIZRASIG";
 const VERSION: u8 = 2;
@@ -101,49 +109,32 @@ impl SigningRecord {
     pub fn create(binding: &Binding) -> Vec<BlockWrite> {
         let mut blocks = Header { binding: *binding, unrecorded: None }.copies().to_vec();
         let zeros = Arc::new([0; BLOCK_BYTES]);
-        blocks.extend((2..FILE_BLOCKS).map(|index| (index, Arc::clone(&zeros))));
+        blocks.extend((HEADER_BLOCKS..FILE_BLOCKS).map(|index| (index, Arc::clone(&zeros))));
         blocks
     }
 
     /// Reads a record from all blocks of its file.
-    pub fn open(
-        binding: &Binding,
-        blocks: &[impl std::ops::Deref<Target = [u8; BLOCK_BYTES]>],
-    ) -> Result<Self, RecordError> {
+    pub fn open(binding: &Binding, blocks: &[impl Deref<Target = [u8; BLOCK_BYTES]>]) -> Result<Self, RecordError> {
         if blocks.len() as u64 != FILE_BLOCKS {
             return Err(RecordError::Size(blocks.len() as u64));
         }
+
         // The copies differ if a crash interrupted `note_signed_elsewhere`.
-        let headers = blocks[..2].iter().filter_map(|block| open_seal(block).and_then(Header::read));
+        let headers =
+            blocks[..HEADER_BLOCKS as usize].iter().filter_map(|block| open_seal(block).and_then(Header::read));
         let header = headers.max_by_key(|header| header.unrecorded).ok_or(RecordError::Header)?;
-        let found = header.binding;
-        for (same, what) in [
-            (found.genesis_hash == binding.genesis_hash, "chain"),
-            (found.volume == binding.volume, "volume"),
-            (found.public_key == binding.public_key, "key"),
-        ] {
-            if !same {
-                return Err(RecordError::Foreign(what));
-            }
-        }
-        let mut slots = BTreeMap::new();
-        for position in 0..SLOTS {
-            let copies = [2 + position, 2 + SLOTS + position];
-            let newest = copies
-                .into_iter()
-                .take(if planted(Bug::OneCopyRead) { 1 } else { 2 })
-                .filter_map(|index| open_seal(&blocks[index as usize]).and_then(read_slot))
-                .filter(|slot| slot.sequence % SLOTS == position)
-                .max_by_key(|slot| slot.sequence);
-            if let Some(slot) = newest {
-                slots.insert(slot.sequence, slot);
-            }
-        }
+        header.check_binding(binding)?;
+
+        let slots: BTreeMap<u64, Slot> =
+            (0..SLOTS).filter_map(|position| newest_copy(blocks, position)).map(|slot| (slot.sequence, slot)).collect();
         let next_sequence = slots.keys().next_back().map_or(1, |last| last + 1);
+
         // Every slot written before the last one must exist. The slot that the next write overwrites may be torn,
         // because that write was never acknowledged and the floor covers the votes that it replaced.
         let oldest = next_sequence.saturating_sub(SLOTS).max(1);
-        for sequence in oldest + u64::from(next_sequence > SLOTS)..next_sequence {
+        let has_wrapped = next_sequence > SLOTS;
+        let first_required = if has_wrapped { oldest + 1 } else { oldest };
+        for sequence in first_required..next_sequence {
             if !slots.contains_key(&sequence) {
                 return Err(RecordError::Damaged(sequence % SLOTS));
             }
@@ -151,6 +142,7 @@ impl SigningRecord {
         if slots.is_empty() && !only_first_slot_torn(blocks) {
             return Err(RecordError::Damaged(0));
         }
+
         let floor = slots.values().map(|slot| slot.floor).max().unwrap_or_default();
         let votes = slots.values().flat_map(|slot| slot.votes.iter().copied()).collect();
         Ok(Self { header, slots, votes, next_sequence, floor })
@@ -162,6 +154,7 @@ impl SigningRecord {
         let mut new: Vec<Vote> = votes.iter().filter(|vote| !self.contains(vote)).copied().collect();
         new.sort_unstable();
         new.dedup();
+
         if new.is_empty() {
             return Ok(Vec::new());
         }
@@ -174,20 +167,25 @@ impl SigningRecord {
     fn append(&mut self, new: Vec<Vote>) -> Vec<BlockWrite> {
         let sequence = self.next_sequence;
         self.next_sequence += 1;
-        for vote in self.slots.remove(&sequence.saturating_sub(SLOTS)).map(|slot| slot.votes).unwrap_or_default() {
+
+        let overwritten = self.slots.remove(&sequence.saturating_sub(SLOTS));
+        for vote in overwritten.map(|slot| slot.votes).unwrap_or_default() {
             self.votes.remove(&vote);
         }
         self.votes.extend(&new);
+
         // Raise the floor now to cover the slot that the next write will overwrite.
-        let doomed = self.slots.get(&(sequence + 1).saturating_sub(SLOTS));
-        if let Some(highest) = doomed.and_then(|slot| slot.votes.iter().map(moment).max()) {
+        let overwritten_next = self.slots.get(&(sequence + 1).saturating_sub(SLOTS));
+        if let Some(highest) = overwritten_next.and_then(|slot| slot.votes.iter().map(moment).max()) {
             self.floor = if planted(Bug::NoFloor) { self.floor } else { self.floor.max(highest) };
         }
+
         let slot = Slot { sequence, floor: self.floor, votes: new };
         let block = seal(&encode_slot(&slot));
-        let position = sequence % SLOTS;
         self.slots.insert(sequence, slot);
-        vec![(2 + position, block.clone()), (2 + SLOTS + position, block)]
+
+        let [first, second] = slot_blocks(sequence % SLOTS);
+        vec![(first, block.clone()), (second, block)]
     }
 
     /// Raises the floor with a slot that has no votes, and returns the blocks to write and sync. Nothing new is ever
@@ -243,20 +241,43 @@ impl SigningRecord {
 
     /// Returns the state that keeps the core from conflicting with the record in this epoch.
     pub fn safety(&self, epoch: Epoch) -> Safety {
-        let floor = match self.floor.0.cmp(&epoch) {
+        let (floor_epoch, floor_view) = self.floor;
+        let floor = match floor_epoch.cmp(&epoch) {
             std::cmp::Ordering::Less => View(0),
-            std::cmp::Ordering::Equal => self.floor.1,
+            std::cmp::Ordering::Equal => floor_view,
             // The epoch's slots are overwritten, so nothing new may be signed in it.
             std::cmp::Ordering::Greater => View(u64::MAX),
         };
-        let forgotten = |vote: &&Vote| match vote.kind {
-            VoteKind::Propose => planted(Bug::ProposalForgotten),
-            VoteKind::Notarize => planted(Bug::NotarizeForgotten),
-            VoteKind::Nullify => planted(Bug::NullifyForgotten),
-            VoteKind::Finalize => planted(Bug::FinalizeForgotten),
-        };
-        Safety::restore(floor, self.votes.iter().filter(|vote| vote.epoch == epoch && !forgotten(vote)).copied())
+
+        let votes = self.votes.iter().filter(|vote| vote.epoch == epoch && !is_planted_loss(vote.kind));
+        Safety::restore(floor, votes.copied())
     }
+}
+
+/// The hook for injected bugs that forget one kind of vote. It is always false in shipped binaries.
+fn is_planted_loss(kind: VoteKind) -> bool {
+    match kind {
+        VoteKind::Propose => planted(Bug::ProposalForgotten),
+        VoteKind::Notarize => planted(Bug::NotarizeForgotten),
+        VoteKind::Nullify => planted(Bug::NullifyForgotten),
+        VoteKind::Finalize => planted(Bug::FinalizeForgotten),
+    }
+}
+
+/// Returns the blocks that hold the two copies of the slot at a position of the ring.
+fn slot_blocks(position: u64) -> [u64; 2] {
+    [HEADER_BLOCKS + position, HEADER_BLOCKS + SLOTS + position]
+}
+
+/// Returns the newest intact copy of the slot at a position of the ring.
+fn newest_copy(blocks: &[impl Deref<Target = [u8; BLOCK_BYTES]>], position: u64) -> Option<Slot> {
+    let copies = if planted(Bug::OneCopyRead) { 1 } else { 2 };
+    slot_blocks(position)
+        .into_iter()
+        .take(copies)
+        .filter_map(|index| open_seal(&blocks[index as usize]).and_then(read_slot))
+        .filter(|slot| slot.sequence % SLOTS == position)
+        .max_by_key(|slot| slot.sequence)
 }
 
 fn moment(vote: &Vote) -> Moment {
@@ -264,15 +285,27 @@ fn moment(vote: &Vote) -> Moment {
 }
 
 /// Returns true if all slot blocks are zero, except possibly the two copies of the first write, which may be torn.
-fn only_first_slot_torn(blocks: &[impl std::ops::Deref<Target = [u8; BLOCK_BYTES]>]) -> bool {
-    let first = 1 % SLOTS;
-    blocks.iter().enumerate().skip(2).all(|(index, block)| {
-        let index = index as u64;
-        index == 2 + first || index == 2 + SLOTS + first || block.iter().all(|byte| *byte == 0)
-    })
+fn only_first_slot_torn(blocks: &[impl Deref<Target = [u8; BLOCK_BYTES]>]) -> bool {
+    let first_write = slot_blocks(1);
+    (HEADER_BLOCKS..FILE_BLOCKS)
+        .filter(|index| !first_write.contains(index))
+        .all(|index| blocks[index as usize].iter().all(|byte| *byte == 0))
 }
 
 impl Header {
+    fn check_binding(&self, expected: &Binding) -> Result<(), RecordError> {
+        if self.binding.genesis_hash != expected.genesis_hash {
+            return Err(RecordError::Foreign("chain"));
+        }
+        if self.binding.volume != expected.volume {
+            return Err(RecordError::Foreign("volume"));
+        }
+        if self.binding.public_key != expected.public_key {
+            return Err(RecordError::Foreign("key"));
+        }
+        Ok(())
+    }
+
     fn copies(&self) -> [BlockWrite; 2] {
         let Binding { genesis_hash, volume, public_key } = self.binding;
         let mut body = [&MAGIC[..], &[VERSION], &genesis_hash.0, &volume.0, &public_key].concat();
@@ -302,10 +335,12 @@ fn read_moment(reader: &mut Reader) -> Option<Moment> {
 }
 
 fn encode_slot(slot: &Slot) -> Vec<u8> {
+    let (floor_epoch, floor_view) = slot.floor;
+
     let mut body = Vec::with_capacity(32 + 49 * slot.votes.len());
     body.extend_from_slice(&slot.sequence.to_be_bytes());
-    body.extend_from_slice(&slot.floor.0.0.to_be_bytes());
-    body.extend_from_slice(&slot.floor.1.0.to_be_bytes());
+    body.extend_from_slice(&floor_epoch.0.to_be_bytes());
+    body.extend_from_slice(&floor_view.0.to_be_bytes());
     body.push(slot.votes.len() as u8);
     for vote in &slot.votes {
         body.put_vote(vote);
@@ -326,18 +361,22 @@ fn read_slot(body: &[u8]) -> Option<Slot> {
 /// Builds a block from the length, the checksum, the body and zero padding.
 fn seal(body: &[u8]) -> Arc<[u8; BLOCK_BYTES]> {
     let mut block = [0; BLOCK_BYTES];
-    block[..2].copy_from_slice(&(body.len() as u16).to_be_bytes());
-    block[2..6].copy_from_slice(&crc32fast::hash(body).to_be_bytes());
-    block[6..6 + body.len()].copy_from_slice(body);
+    block[..CHECKSUM_OFFSET].copy_from_slice(&(body.len() as u16).to_be_bytes());
+    block[CHECKSUM_OFFSET..BODY_OFFSET].copy_from_slice(&crc32fast::hash(body).to_be_bytes());
+    block[BODY_OFFSET..BODY_OFFSET + body.len()].copy_from_slice(body);
     Arc::new(block)
 }
 
 fn open_seal(block: &[u8; BLOCK_BYTES]) -> Option<&[u8]> {
     let length = usize::from(u16::from_be_bytes([block[0], block[1]]));
-    let body = block.get(6..6 + length).filter(|body| !body.is_empty())?;
     let checksum = u32::from_be_bytes([block[2], block[3], block[4], block[5]]);
-    let clean_rest = block[6 + length..].iter().all(|byte| *byte == 0);
-    (checksum == crc32fast::hash(body) && clean_rest || planted(Bug::ChecksumIgnored)).then_some(body)
+    let (body, padding) = block[BODY_OFFSET..].split_at_checked(length)?;
+    if body.is_empty() {
+        return None;
+    }
+
+    let is_intact = checksum == crc32fast::hash(body) && padding.iter().all(|byte| *byte == 0);
+    (is_intact || planted(Bug::ChecksumIgnored)).then_some(body)
 }
 
 #[cfg(test)]

@@ -39,9 +39,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             if let Some(origin) = self.rosters.get(&batch.epoch).and_then(|roster| roster.node(batch.origin)) {
                 self.turn.blame(origin);
             }
-        } else if self.execution.block_ordering(digest).is_some()
-            || (batch.fits(self.core.config().epoch) && !self.is_ordered(digest)?)
-        {
+        } else if self.execution.block_ordering(digest).is_some() || self.is_orderable(digest, &batch)? {
             self.keep(digest, batch);
         } else {
             // The batch was ordered and executed, or expired, while it was being verified.

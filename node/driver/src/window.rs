@@ -17,6 +17,9 @@ const QUEUING_TARGET: u64 = 100;
 /// The rate of the slowest link on which a first request does not time out: 8 Mbit/s.
 const SLOW_BYTES_PER_MILLISECOND: usize = 1_000;
 
+/// The length, in responses, of the moving average of their sizes.
+const AVERAGE_RESPONSES: usize = 8;
+
 /// The response times of one peer, in milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Latency {
@@ -71,11 +74,15 @@ impl Window {
         let elapsed = now.0.saturating_sub(sent.0);
         let recent = elapsed.max(elapsed.midpoint(latency.recent));
         *latency = Latency { base: latency.base.min(elapsed), recent, measured: now };
-        self.responses = (self.responses + 1).min(8);
+
+        self.responses = (self.responses + 1).min(AVERAGE_RESPONSES);
         self.item_bytes = (self.item_bytes * (self.responses - 1) + bytes) / self.responses;
+
         let queuing = elapsed - latency.base;
-        if queuing <= QUEUING_TARGET.max(latency.base / 2) {
-            if self.full >= Some(sent) && self.requests() < REQUESTS_MAX {
+        let is_prompt = queuing <= QUEUING_TARGET.max(latency.base / 2);
+        if is_prompt {
+            let was_used_up = self.full >= Some(sent);
+            if was_used_up && self.requests() < REQUESTS_MAX {
                 self.bytes = (self.bytes + bytes / 2).min(BYTES_MAX);
             }
         } else if self.bytes > BYTES_MIN {

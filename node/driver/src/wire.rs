@@ -35,6 +35,32 @@ pub const RETAINED_QUERY: Epoch = Epoch(u64::MAX);
 /// The length of a response that reports no vote for a key: version, kind and key.
 const NO_VOTE_BYTES: usize = 34;
 
+/// The second byte of a frame, which identifies the kind of message.
+mod tag {
+    pub(super) const CONSENSUS: u8 = 1;
+    pub(super) const BATCH: u8 = 2;
+    pub(super) const FETCH_BLOCK: u8 = 3;
+    pub(super) const BLOCK: u8 = 4;
+    pub(super) const FETCH_VIEW: u8 = 5;
+    pub(super) const FETCH_BATCH: u8 = 6;
+    pub(super) const FETCH_RANGE: u8 = 7;
+    pub(super) const RANGE: u8 = 8;
+    pub(super) const FETCH_HIGHEST_VOTE: u8 = 9;
+    pub(super) const HIGHEST_VOTE: u8 = 10;
+    pub(super) const STATUS: u8 = 11;
+    pub(super) const FETCH_HELD: u8 = 12;
+    pub(super) const HELD: u8 = 13;
+    pub(super) const EVIDENCE: u8 = 14;
+    pub(super) const FETCH_BOUNDARIES: u8 = 32;
+    pub(super) const BOUNDARIES: u8 = 33;
+    pub(super) const FETCH_MANIFEST: u8 = 34;
+    pub(super) const MANIFEST: u8 = 35;
+    pub(super) const FETCH_CHUNK: u8 = 36;
+    pub(super) const CHUNK: u8 = 37;
+    pub(super) const FETCH_MANIFEST_PAGE: u8 = 38;
+    pub(super) const RETAINED: u8 = 48;
+}
+
 /// The finalized blocks that a node keeps together with their bodies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retained {
@@ -175,121 +201,99 @@ impl PeerMessage {
     pub fn encode(&self) -> Bytes {
         let mut bytes = Vec::with_capacity(self.estimated_bytes());
         bytes.push(WIRE_VERSION);
+        bytes.push(self.tag());
+        self.put_fields(&mut bytes);
+        bytes.into()
+    }
+
+    fn tag(&self) -> u8 {
         match self {
-            Self::Consensus(message) => {
-                bytes.push(1);
-                bytes.put_message(message);
-            }
-            Self::Batch(batch) => {
-                bytes.push(2);
-                bytes.put_batch(batch);
-            }
-            Self::FetchBlock(digest) => {
-                bytes.push(3);
-                bytes.extend_from_slice(&digest.0);
-            }
-            Self::Block(block) => {
-                bytes.push(4);
-                bytes.put_block(block);
-            }
-            Self::FetchView(view) => {
-                bytes.push(5);
-                bytes.extend_from_slice(&view.0.to_be_bytes());
-            }
-            Self::FetchBatch(digest) => {
-                bytes.push(6);
-                bytes.extend_from_slice(&digest.0);
-            }
-            Self::FetchRange(from) => {
-                bytes.push(7);
-                bytes.extend_from_slice(&from.0.to_be_bytes());
+            Self::Consensus(..) => tag::CONSENSUS,
+            Self::Batch(..) => tag::BATCH,
+            Self::FetchBlock(..) => tag::FETCH_BLOCK,
+            Self::Block(..) => tag::BLOCK,
+            Self::FetchView(..) => tag::FETCH_VIEW,
+            Self::FetchBatch(..) => tag::FETCH_BATCH,
+            Self::FetchRange(..) => tag::FETCH_RANGE,
+            Self::Range(..) => tag::RANGE,
+            Self::FetchHighestVote(..) => tag::FETCH_HIGHEST_VOTE,
+            Self::HighestVote(..) => tag::HIGHEST_VOTE,
+            Self::Status(..) => tag::STATUS,
+            Self::FetchHeld(..) => tag::FETCH_HELD,
+            Self::Held(..) => tag::HELD,
+            Self::Evidence(..) => tag::EVIDENCE,
+            Self::FetchBoundaries(..) => tag::FETCH_BOUNDARIES,
+            Self::Boundaries(..) => tag::BOUNDARIES,
+            Self::FetchManifest(..) => tag::FETCH_MANIFEST,
+            Self::Manifest(..) => tag::MANIFEST,
+            Self::FetchChunk(..) => tag::FETCH_CHUNK,
+            Self::Chunk(..) => tag::CHUNK,
+            Self::FetchManifestPage(..) => tag::FETCH_MANIFEST_PAGE,
+            Self::Retained(..) => tag::RETAINED,
+        }
+    }
+
+    fn put_fields(&self, bytes: &mut Vec<u8>) {
+        match self {
+            Self::Consensus(message) => bytes.put_message(message),
+            Self::Batch(batch) => bytes.put_batch(batch),
+            Self::Block(block) => bytes.put_block(block),
+            Self::FetchBlock(digest) | Self::FetchBatch(digest) => bytes.extend_from_slice(&digest.0),
+            Self::FetchView(view) => bytes.extend_from_slice(&view.0.to_be_bytes()),
+            Self::FetchBoundaries(epoch) => bytes.extend_from_slice(&epoch.0.to_be_bytes()),
+            Self::FetchRange(height) | Self::Status(height) | Self::FetchManifest(height) => {
+                bytes.extend_from_slice(&height.0.to_be_bytes());
             }
             Self::Range(blocks, certificate) => {
-                bytes.push(8);
                 bytes.extend_from_slice(&(blocks.len() as u16).to_be_bytes());
                 for block in blocks {
                     bytes.put_block(block);
                 }
                 bytes.put_certificate(certificate);
             }
-            Self::FetchHighestVote(key) => {
-                bytes.push(9);
-                bytes.extend_from_slice(&key.0);
-            }
+            Self::FetchHighestVote(key) => bytes.extend_from_slice(&key.0),
             Self::HighestVote(key, vote) => {
-                bytes.push(10);
                 bytes.extend_from_slice(&key.0);
                 if let Some(vote) = vote {
                     bytes.put_signed_vote(vote);
                 }
             }
-            Self::Status(height) => {
-                bytes.push(11);
-                bytes.extend_from_slice(&height.0.to_be_bytes());
-            }
-            Self::FetchHeld(digests) => {
-                bytes.push(12);
-                put_digests(&mut bytes, digests);
-            }
-            Self::Held(digests) => {
-                bytes.push(13);
-                put_digests(&mut bytes, digests);
-            }
+            Self::FetchHeld(digests) | Self::Held(digests) => put_digests(bytes, digests),
             Self::Evidence(first, second) => {
-                bytes.push(14);
                 bytes.put_signed_vote(first);
                 bytes.put_signed_vote(second);
             }
-            Self::FetchBoundaries(epoch) => {
-                bytes.push(32);
-                bytes.extend_from_slice(&epoch.0.to_be_bytes());
-            }
             Self::Boundaries(oldest, epoch, links) => {
-                bytes.push(33);
                 bytes.extend_from_slice(&oldest.0.to_be_bytes());
                 bytes.extend_from_slice(&epoch.0.to_be_bytes());
                 bytes.push(links.len() as u8);
                 for link in links {
-                    put_link(&mut bytes, link);
+                    put_link(bytes, link);
                 }
             }
-            Self::FetchManifest(cutoff) => {
-                bytes.push(34);
+            Self::FetchManifestPage(cutoff, index) | Self::FetchChunk(cutoff, index) => {
                 bytes.extend_from_slice(&cutoff.0.to_be_bytes());
-            }
-            Self::FetchManifestPage(cutoff, page) => {
-                bytes.push(38);
-                bytes.extend_from_slice(&cutoff.0.to_be_bytes());
-                bytes.extend_from_slice(&page.to_be_bytes());
+                bytes.extend_from_slice(&index.to_be_bytes());
             }
             Self::Manifest(cutoff, hashes) => {
-                bytes.push(35);
                 bytes.extend_from_slice(&cutoff.0.to_be_bytes());
                 bytes.extend_from_slice(&(hashes.len() as u32).to_be_bytes());
                 for hash in hashes {
                     bytes.extend_from_slice(&hash.0);
                 }
             }
-            Self::FetchChunk(cutoff, index) => {
-                bytes.push(36);
-                bytes.extend_from_slice(&cutoff.0.to_be_bytes());
-                bytes.extend_from_slice(&index.to_be_bytes());
-            }
             Self::Chunk(cutoff, index, chunk) => {
-                bytes.push(37);
                 bytes.extend_from_slice(&cutoff.0.to_be_bytes());
                 bytes.extend_from_slice(&index.to_be_bytes());
                 bytes.extend_from_slice(&(chunk.len() as u32).to_be_bytes());
                 bytes.extend_from_slice(chunk);
             }
             Self::Retained(Retained { oldest, newest, is_archive }) => {
-                bytes.push(48);
                 bytes.extend_from_slice(&oldest.0.to_be_bytes());
                 bytes.extend_from_slice(&newest.0.to_be_bytes());
                 bytes.push(u8::from(*is_archive));
             }
         }
-        bytes.into()
     }
 
     /// Reads one frame. Payloads stay slices of it.
@@ -297,66 +301,95 @@ impl PeerMessage {
         let nothing_follows_key = frame.len() == NO_VOTE_BYTES;
         let mut reader = Reader::new(frame);
         reader.version(WIRE_VERSION)?;
+
         let message = match reader.u8()? {
-            1 => Self::Consensus(reader.message()?),
-            2 => Self::Batch(reader.batch()?),
-            3 => Self::FetchBlock(reader.digest()?),
-            4 => Self::Block(reader.block()?),
-            5 => Self::FetchView(View(reader.u64()?)),
-            6 => Self::FetchBatch(reader.digest()?),
-            7 => Self::FetchRange(Height(reader.u64()?)),
-            8 => {
-                let count = usize::from(reader.u16()?);
-                if count > RANGE_DECODE_MAX {
-                    return Err(DecodeError::Bounds("blocks of a range"));
-                }
-                let blocks = (0..count).map(|_| reader.block()).collect::<Result<_, _>>()?;
-                Self::Range(blocks, reader.certificate()?)
-            }
-            9 => Self::FetchHighestVote(PublicKey(reader.digest()?.0)),
-            10 => {
+            tag::CONSENSUS => Self::Consensus(reader.message()?),
+            tag::BATCH => Self::Batch(reader.batch()?),
+            tag::FETCH_BLOCK => Self::FetchBlock(reader.digest()?),
+            tag::BLOCK => Self::Block(reader.block()?),
+            tag::FETCH_VIEW => Self::FetchView(View(reader.u64()?)),
+            tag::FETCH_BATCH => Self::FetchBatch(reader.digest()?),
+            tag::FETCH_RANGE => Self::FetchRange(Height(reader.u64()?)),
+            tag::RANGE => read_range(&mut reader)?,
+            tag::FETCH_HIGHEST_VOTE => Self::FetchHighestVote(PublicKey(reader.digest()?.0)),
+            tag::HIGHEST_VOTE => {
                 let key = PublicKey(reader.digest()?.0);
                 let vote = if nothing_follows_key { None } else { Some(reader.signed_vote()?) };
                 Self::HighestVote(key, vote)
             }
-            11 => Self::Status(Height(reader.u64()?)),
-            12 => Self::FetchHeld(digests(&mut reader)?),
-            13 => Self::Held(digests(&mut reader)?),
-            14 => Self::Evidence(reader.signed_vote()?, reader.signed_vote()?),
-            32 => Self::FetchBoundaries(Epoch(reader.u64()?)),
-            33 => {
-                let (oldest, epoch, count) = (Height(reader.u64()?), Epoch(reader.u64()?), usize::from(reader.u8()?));
-                if count > BOUNDARIES_MAX {
-                    return Err(DecodeError::Bounds("boundaries"));
-                }
-                Self::Boundaries(oldest, epoch, (0..count).map(|_| link(&mut reader)).collect::<Result<_, _>>()?)
-            }
-            34 => Self::FetchManifest(Height(reader.u64()?)),
-            35 => {
-                let (cutoff, count) = (Height(reader.u64()?), reader.u32()? as usize);
-                if count > MANIFEST_PAGE_CHUNKS {
-                    return Err(DecodeError::Bounds("chunks of a snapshot"));
-                }
-                Self::Manifest(cutoff, (0..count).map(|_| reader.digest()).collect::<Result<_, _>>()?)
-            }
-            36 => Self::FetchChunk(Height(reader.u64()?), reader.u32()?),
-            37 => {
-                let (cutoff, index, length) = (Height(reader.u64()?), reader.u32()?, reader.u32()? as usize);
-                if length > SNAPSHOT_CHUNK_BYTES_MAX {
-                    return Err(DecodeError::Bounds("length of a chunk"));
-                }
-                Self::Chunk(cutoff, index, reader.bytes(length)?)
-            }
-            38 => Self::FetchManifestPage(Height(reader.u64()?), reader.u32()?),
-            48 => match (Height(reader.u64()?), Height(reader.u64()?), reader.u8()?) {
-                (oldest, newest, flag @ (0 | 1)) => Self::Retained(Retained { oldest, newest, is_archive: flag == 1 }),
-                _ => return Err(DecodeError::Bounds("archive flag")),
-            },
+            tag::STATUS => Self::Status(Height(reader.u64()?)),
+            tag::FETCH_HELD => Self::FetchHeld(read_digests(&mut reader)?),
+            tag::HELD => Self::Held(read_digests(&mut reader)?),
+            tag::EVIDENCE => Self::Evidence(reader.signed_vote()?, reader.signed_vote()?),
+            tag::FETCH_BOUNDARIES => Self::FetchBoundaries(Epoch(reader.u64()?)),
+            tag::BOUNDARIES => read_boundaries(&mut reader)?,
+            tag::FETCH_MANIFEST => Self::FetchManifest(Height(reader.u64()?)),
+            tag::MANIFEST => read_manifest(&mut reader)?,
+            tag::FETCH_CHUNK => Self::FetchChunk(Height(reader.u64()?), reader.u32()?),
+            tag::CHUNK => read_chunk(&mut reader)?,
+            tag::FETCH_MANIFEST_PAGE => Self::FetchManifestPage(Height(reader.u64()?), reader.u32()?),
+            tag::RETAINED => Self::Retained(read_retained(&mut reader)?),
             _ => return Err(DecodeError::Bounds("message kind")),
         };
+
         reader.end()?;
         Ok(message)
     }
+}
+
+fn read_range(reader: &mut Reader) -> Result<PeerMessage, DecodeError> {
+    let count = usize::from(reader.u16()?);
+    if count > RANGE_DECODE_MAX {
+        return Err(DecodeError::Bounds("blocks of a range"));
+    }
+
+    let blocks = (0..count).map(|_| reader.block()).collect::<Result<_, _>>()?;
+    Ok(PeerMessage::Range(blocks, reader.certificate()?))
+}
+
+fn read_boundaries(reader: &mut Reader) -> Result<PeerMessage, DecodeError> {
+    let oldest = Height(reader.u64()?);
+    let epoch = Epoch(reader.u64()?);
+    let count = usize::from(reader.u8()?);
+    if count > BOUNDARIES_MAX {
+        return Err(DecodeError::Bounds("boundaries"));
+    }
+
+    let links = (0..count).map(|_| read_link(reader)).collect::<Result<_, _>>()?;
+    Ok(PeerMessage::Boundaries(oldest, epoch, links))
+}
+
+fn read_manifest(reader: &mut Reader) -> Result<PeerMessage, DecodeError> {
+    let cutoff = Height(reader.u64()?);
+    let count = reader.u32()? as usize;
+    if count > MANIFEST_PAGE_CHUNKS {
+        return Err(DecodeError::Bounds("chunks of a snapshot"));
+    }
+
+    let hashes = (0..count).map(|_| reader.digest()).collect::<Result<_, _>>()?;
+    Ok(PeerMessage::Manifest(cutoff, hashes))
+}
+
+fn read_chunk(reader: &mut Reader) -> Result<PeerMessage, DecodeError> {
+    let cutoff = Height(reader.u64()?);
+    let index = reader.u32()?;
+    let length = reader.u32()? as usize;
+    if length > SNAPSHOT_CHUNK_BYTES_MAX {
+        return Err(DecodeError::Bounds("length of a chunk"));
+    }
+
+    Ok(PeerMessage::Chunk(cutoff, index, reader.bytes(length)?))
+}
+
+fn read_retained(reader: &mut Reader) -> Result<Retained, DecodeError> {
+    let oldest = Height(reader.u64()?);
+    let newest = Height(reader.u64()?);
+    let is_archive = match reader.u8()? {
+        0 => false,
+        1 => true,
+        _ => return Err(DecodeError::Bounds("archive flag")),
+    };
+    Ok(Retained { oldest, newest, is_archive })
 }
 
 fn put_link(bytes: &mut Vec<u8>, link: &Link) {
@@ -365,7 +398,7 @@ fn put_link(bytes: &mut Vec<u8>, link: &Link) {
     bytes.extend_from_slice(&link);
 }
 
-fn link(reader: &mut Reader) -> Result<Link, DecodeError> {
+fn read_link(reader: &mut Reader) -> Result<Link, DecodeError> {
     let length = reader.u32()? as usize;
     Link::decode(reader.bytes(length)?)
 }
@@ -377,7 +410,7 @@ fn put_digests(bytes: &mut Vec<u8>, digests: &[Digest]) {
     }
 }
 
-fn digests(reader: &mut Reader) -> Result<Vec<Digest>, DecodeError> {
+fn read_digests(reader: &mut Reader) -> Result<Vec<Digest>, DecodeError> {
     let count = usize::from(reader.u8()?);
     if count > HELD_MAX {
         return Err(DecodeError::Bounds("batches asked for"));

@@ -1,0 +1,62 @@
+//! Chooses the contents of the blocks that this node proposes (D3, D4, H1, H4, E1, V7).
+
+use bizra_simplex::block::CHECKPOINT_INTERVAL;
+use bizra_simplex::types::{Digest, Height, View};
+use bizra_simplex::{Block, Checkpoint, Event};
+
+use crate::driver::Driver;
+use crate::ports::{Disk, DiskError, Keys};
+
+/// The fields of a parent block on which its child depends.
+#[derive(Clone, Copy, Default)]
+struct Parent {
+    height: Height,
+    checkpoint: Height,
+    time_milliseconds: u64,
+}
+
+impl Parent {
+    fn of(block: &Block) -> Self {
+        Self { height: block.height, checkpoint: block.checkpoint.height, time_milliseconds: block.time_milliseconds }
+    }
+}
+
+impl<D: Disk, K: Keys> Driver<D, K> {
+    /// Responds to [`bizra_simplex::Effect::Build`].
+    pub(crate) fn build(&mut self, view: View, parent_digest: Digest, ancestors: &[Block]) -> Result<(), DiskError> {
+        let batches = self.select(view, ancestors);
+
+        let parent = self.core.block(parent_digest).map(Parent::of).unwrap_or_default();
+        let boundary = self.boundary()?;
+        let checkpoint = self.next_checkpoint(parent, boundary.is_some())?;
+        let equivocations = self.reportable(ancestors)?;
+
+        let turn = (self.core.config().epoch, view);
+        let time_milliseconds =
+            self.leader_clock.propose(self.now, self.wall_milliseconds, turn, parent.time_milliseconds);
+
+        self.turn.push_event(Event::Built {
+            view,
+            parent: parent_digest,
+            batches,
+            time_milliseconds,
+            // The core replaces the default with the parent's checkpoint.
+            checkpoint: checkpoint.unwrap_or_default(),
+            boundary,
+            equivocations,
+        });
+        Ok(())
+    }
+
+    /// Returns the checkpoint after the parent's, or `None` if the block should repeat the parent's.
+    fn next_checkpoint(&self, parent: Parent, has_boundary: bool) -> Result<Option<Checkpoint>, DiskError> {
+        let next = Height(parent.checkpoint.0.saturating_add(CHECKPOINT_INTERVAL));
+
+        // The last block of the epoch needs a boundary, which is unknown until the snapshot is complete.
+        let awaits_boundary = !has_boundary && next >= self.core.config().cutoff;
+        if awaits_boundary || self.execution.is_too_recent(self.now, next, parent.height) {
+            return Ok(None);
+        }
+        self.execution.checkpoint_at(&self.disk, next)
+    }
+}
