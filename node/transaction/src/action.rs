@@ -92,6 +92,7 @@ impl<'a> AnyAction<'a> {
         if let Some((ballot, capacity)) = read_with_capacity(kind, protocol, rest)? {
             return Ok((Self::Ballot(ballot), Some(capacity)));
         }
+
         let action = if kind == TRANSFER {
             Self::Transfer {
                 recipient: Address(take(rest)?),

@@ -50,9 +50,15 @@ pub fn parse_decimal(text: &str, decimals: u8) -> Result<u64, AmountError> {
 
 /// The digits before and after the decimal point.
 fn split(text: &str) -> Result<(&str, &str), AmountError> {
-    let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     let is_number = text.splitn(2, '.').all(is_digits);
-    is_number.then(|| text.split_once('.').unwrap_or((text, ""))).ok_or(AmountError::Format)
+    if !is_number {
+        return Err(AmountError::Format);
+    }
+    Ok(text.split_once('.').unwrap_or((text, "")))
+}
+
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// An amount that a user entered.
@@ -79,12 +85,14 @@ impl FromStr for Amount {
     type Err = AmountError;
 
     fn from_str(text: &str) -> Result<Self, AmountError> {
-        match text.strip_prefix('+').unwrap_or(text).split_whitespace().collect::<Vec<_>>()[..] {
+        let words: Vec<&str> = text.strip_prefix('+').unwrap_or(text).split_whitespace().collect();
+        match words[..] {
             [number] if !number.contains('.') => parse_decimal(number, 0).map(Self::BaseUnits),
             // A code can consist of digits, but `25 000` is more likely a number.
             [number, code] if split(code).is_err() => {
                 let code = AssetCode::new(&code.to_ascii_uppercase()).ok_or(AmountError::Format)?;
-                split(number).map(|_| Self::Decimal(number.to_owned(), code))
+                split(number)?;
+                Ok(Self::Decimal(number.to_owned(), code))
             }
             _ => Err(AmountError::Format),
         }

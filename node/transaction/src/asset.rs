@@ -79,6 +79,20 @@ pub struct Powers {
     pub pause: bool,
 }
 
+impl Powers {
+    fn to_bits(self) -> u8 {
+        let Self { allowlist, freeze, clawback, pause } = self;
+        u8::from(allowlist) | u8::from(freeze) << 1 | u8::from(clawback) << 2 | u8::from(pause) << 3
+    }
+
+    /// Returns `None` if an unknown bit is set.
+    fn from_bits(bits: u8) -> Option<Self> {
+        let is_set = |position: u8| bits & (1 << position) != 0;
+        let powers = Self { allowlist: is_set(0), freeze: is_set(1), clawback: is_set(2), pause: is_set(3) };
+        (powers.to_bits() == bits).then_some(powers)
+    }
+}
+
 /// The accounts that manage an asset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Roles<T = Address> {
@@ -118,8 +132,7 @@ impl AssetDefinition {
 
     /// The encoding, in transactions and in the ledger's state.
     pub fn encode(&self) -> Vec<u8> {
-        let Powers { allowlist, freeze, clawback, pause } = self.powers;
-        let powers = u8::from(allowlist) | u8::from(freeze) << 1 | u8::from(clawback) << 2 | u8::from(pause) << 3;
+        let powers = self.powers.to_bits();
         let Roles { administrator, minter, controller } = self.roles;
         let cap = self.cap.to_be_bytes();
         [&self.code.0[..], &[self.decimals], &cap, &[powers], &administrator.0, &minter.0, &controller.0].concat()
@@ -127,23 +140,33 @@ impl AssetDefinition {
 
     /// Reads the encoding. The error is the rule that it breaks.
     pub fn decode(bytes: &[u8; Self::BYTES]) -> Result<Self, &'static str> {
-        fn field<const N: usize>(bytes: &[u8], offset: usize) -> [u8; N] {
-            std::array::from_fn(|index| bytes[offset + index])
-        }
-        let code = AssetCode::from_padded(field(bytes, 0)).ok_or("the asset code must be 1 to 12 of A-Z and 0-9")?;
-        let (decimals, cap, powers) = (bytes[12], u64::from_be_bytes(field(bytes, 13)), bytes[21]);
+        let mut rest = &bytes[..];
+        let code =
+            AssetCode::from_padded(next_field(&mut rest)).ok_or("the asset code must be 1 to 12 of A-Z and 0-9")?;
+
+        let [decimals] = next_field(&mut rest);
         if decimals > DECIMALS_MAX {
             return Err("an asset can have at most 18 decimals");
         }
+
+        let cap = u64::from_be_bytes(next_field(&mut rest));
         if !(1..=SUPPLY_MAX).contains(&cap) {
             return Err("the cap must be from 1 to 2^63 - 1 base units");
         }
-        if powers >= 16 {
-            return Err("only the lowest four bits of the powers may be set");
-        }
-        let [allowlist, freeze, clawback, pause] = [1, 2, 4, 8].map(|bit| powers & bit != 0);
-        let [administrator, minter, controller] = [22, 54, 86].map(|offset| Address(field(bytes, offset)));
-        let powers = Powers { allowlist, freeze, clawback, pause };
+
+        let [power_bits] = next_field(&mut rest);
+        let powers = Powers::from_bits(power_bits).ok_or("only the lowest four bits of the powers may be set")?;
+
+        let administrator = Address(next_field(&mut rest));
+        let minter = Address(next_field(&mut rest));
+        let controller = Address(next_field(&mut rest));
         Ok(Self { code, decimals, cap, powers, roles: Roles { administrator, minter, controller } })
     }
+}
+
+/// Reads the next field of an encoding whose fixed size guarantees that the field is there.
+fn next_field<const N: usize>(rest: &mut &[u8]) -> [u8; N] {
+    let (field, tail) = rest.split_at(N);
+    *rest = tail;
+    std::array::from_fn(|index| field[index])
 }

@@ -24,6 +24,9 @@ use super::operation::verify;
 const DOMAIN: &[u8] = b"bizra/v1/node-authorization\0";
 const DOMAIN_WITH_OWNER: &[u8] = b"bizra/v2/node-authorization\0";
 
+/// Size of a key and its signature in the long encoding.
+const SIGNED_KEY_BYTES: usize = 32 + 64;
+
 /// Signatures for an owner over a chain, a consensus key and an expiry time. Its text form is hex.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeAuthorization {
@@ -46,25 +49,26 @@ impl NodeAuthorization {
 
     /// The bytes that `signer` signs for the node with the consensus key `key`.
     pub fn message(&self, signer: Address, genesis_hash: Digest, key: &[u8; 32]) -> Vec<u8> {
-        let (domain, owner) =
-            if signer == self.owner { (DOMAIN, &[][..]) } else { (DOMAIN_WITH_OWNER, &self.owner.0[..]) };
-        [domain, &genesis_hash.0, key, &self.expiry_seconds.to_be_bytes(), owner].concat()
+        let expiry = self.expiry_seconds.to_be_bytes();
+        if signer == self.owner {
+            [DOMAIN, &genesis_hash.0, key, &expiry].concat()
+        } else {
+            [DOMAIN_WITH_OWNER, &genesis_hash.0, key, &expiry, &self.owner.0].concat()
+        }
     }
 
     /// Authorizes a node for an owner whose address is its key.
     pub fn sign(owner: &SigningKey, genesis_hash: Digest, key: &[u8; 32], expiry_seconds: u64) -> Self {
-        Self::unsigned(Address(VerificationKeyBytes::from(owner).into()), expiry_seconds).signed_by(
-            owner,
-            genesis_hash,
-            key,
-        )
+        let address = Address(VerificationKeyBytes::from(owner).into());
+        Self::unsigned(address, expiry_seconds).signed_by(owner, genesis_hash, key)
     }
 
     /// Adds the signature of one of the owner's keys.
     #[must_use]
     pub fn signed_by(mut self, secret: &SigningKey, genesis_hash: Digest, key: &[u8; 32]) -> Self {
         let signer = Address(VerificationKeyBytes::from(secret).into());
-        self.signatures.insert(signer, Signature(secret.sign(&self.message(signer, genesis_hash, key)).to_bytes()));
+        let signature = secret.sign(&self.message(signer, genesis_hash, key));
+        self.signatures.insert(signer, Signature(signature.to_bytes()));
         self
     }
 
@@ -102,21 +106,30 @@ impl NodeAuthorization {
         let (owner, rest) = bytes.split_first_chunk()?;
         let (expiry, rest) = rest.split_first_chunk()?;
         let mut read = Self::unsigned(Address(*owner), u64::from_be_bytes(*expiry));
+
+        // The short encoding has only a signature here, which is shorter than one pair of the long encoding.
         if let Ok(signature) = rest.try_into() {
             read.signatures.insert(read.owner, Signature(signature));
         }
-        for pair in rest.as_chunks::<{ 32 + 64 }>().0.iter().take(KEYS_MAX) {
+        let (pairs, _) = rest.as_chunks::<SIGNED_KEY_BYTES>();
+        for pair in pairs.iter().take(KEYS_MAX) {
             read.signatures.insert(Address(*pair.first_chunk()?), Signature(*pair.last_chunk()?));
         }
+
         // The comparison rejects surplus bytes, and keys that are repeated or out of order.
         (!read.signatures.is_empty() && read.encode() == bytes).then_some(read)
     }
 
     /// Reads the text form, ignoring surrounding whitespace.
     pub fn parse(text: &str) -> Option<Self> {
-        let byte = |digits| decode_hex(std::str::from_utf8(digits).ok()?).map(|[byte]| byte);
-        Self::decode(&text.trim().as_bytes().chunks(2).map(byte).collect::<Option<Vec<u8>>>()?)
+        let bytes: Vec<u8> = text.trim().as_bytes().chunks(2).map(hex_byte).collect::<Option<_>>()?;
+        Self::decode(&bytes)
     }
+}
+
+fn hex_byte(digits: &[u8]) -> Option<u8> {
+    let [byte] = decode_hex(std::str::from_utf8(digits).ok()?)?;
+    Some(byte)
 }
 
 impl fmt::Display for NodeAuthorization {

@@ -88,14 +88,19 @@ pub(crate) fn read_with_capacity(
     protocol: Protocol,
     rest: &mut &[u8],
 ) -> Result<Option<(Ballot, Capacity)>, InvalidTransaction> {
-    if kind != UPDATE_POLICY || rest.first().is_none_or(|first| first & HAS_CAPACITY == 0) {
+    let includes_capacity = kind == UPDATE_POLICY && rest.first().is_some_and(|first| first & HAS_CAPACITY != 0);
+    if !includes_capacity {
         return Ok(None);
     }
     require(protocol.rules().has_capacity, "a vote on the capacity must wait for an epoch of protocol version 6")?;
+
     let mut policy: [u8; Policy::ENCODED_BYTES] = take(rest)?;
     policy[0] &= !HAS_CAPACITY;
-    let vote = Policy::decode(&policy).map(Ballot::UpdatePolicy).zip(Capacity::decode(&take(rest)?));
-    Ok(Some(vote.ok_or(DecodeError::MalformedBody)?))
+    let capacity = take(rest)?;
+
+    let policy = Policy::decode(&policy).ok_or(DecodeError::MalformedBody)?;
+    let capacity = Capacity::decode(&capacity).ok_or(DecodeError::MalformedBody)?;
+    Ok(Some((Ballot::UpdatePolicy(policy), capacity)))
 }
 
 #[cfg(test)]

@@ -27,6 +27,9 @@ pub const TRANSACTION_MAX_BYTES: usize = 196 + MEMO_MAX_BYTES;
 pub(crate) const SIGNATURE_BYTES: usize = 64;
 pub(crate) const SIGNATURE_DOMAIN: &[u8] = b"bizra/v1/transaction\0";
 
+/// The room that is reserved for a new transaction, which is enough for a transfer with a short memo.
+const TYPICAL_BYTES: usize = 256;
+
 /// Why bytes are not a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
@@ -144,8 +147,10 @@ fn sign(
     key: &SigningKey,
     body: impl FnOnce(&mut Vec<u8>) -> Result<(), DecodeError>,
 ) -> Result<Bytes, DecodeError> {
-    let mut buffer = header(SIGNATURE_DOMAIN, [VERSION, kind], Address(VerificationKeyBytes::from(key).into()), terms)?;
+    let sender = Address(VerificationKeyBytes::from(key).into());
+    let mut buffer = header(SIGNATURE_DOMAIN, [VERSION, kind], sender, terms)?;
     body(&mut buffer)?;
+
     let signature = key.sign(&buffer);
     buffer.extend_from_slice(&signature.to_bytes());
     Ok(Bytes::from(buffer).slice(SIGNATURE_DOMAIN.len()..))
@@ -156,7 +161,8 @@ pub(crate) fn header(domain: &[u8], first: [u8; 2], sender: Address, terms: &Ter
     if terms.expiry_height == 0 {
         return Err(DecodeError::ZeroExpiryHeight);
     }
-    let mut buffer = Vec::with_capacity(domain.len() + 256);
+
+    let mut buffer = Vec::with_capacity(domain.len() + TYPICAL_BYTES);
     buffer.extend_from_slice(domain);
     buffer.extend_from_slice(&first);
     buffer.extend_from_slice(terms.chain.as_bytes());
@@ -165,6 +171,13 @@ pub(crate) fn header(domain: &[u8], first: [u8; 2], sender: Address, terms: &Ter
     buffer.extend_from_slice(&terms.fee.to_be_bytes());
     buffer.extend_from_slice(&terms.expiry_height.to_be_bytes());
     Ok(buffer)
+}
+
+/// The fields between the expiry height and the signatures.
+pub(crate) struct Body<'a> {
+    pub(crate) action: AnyAction<'a>,
+    pub(crate) capacity: Option<Capacity>,
+    pub(crate) envelope: Option<Envelope>,
 }
 
 /// A decoded transaction of any protocol version.
@@ -218,9 +231,11 @@ impl<'a> AnyTransaction<'a> {
     pub fn decode_detailed(bytes: &'a [u8], protocol: Protocol) -> Result<Self, InvalidTransaction> {
         let is_format_2 = bytes.first() == Some(&format2::VERSION)
             && (protocol.rules().has_format_2 || planted(Bug::Format2BeforeEpoch));
-        if bytes.len() > if is_format_2 { FORMAT_2_MAX_BYTES } else { TRANSACTION_MAX_BYTES } {
+        let bytes_max = if is_format_2 { FORMAT_2_MAX_BYTES } else { TRANSACTION_MAX_BYTES };
+        if bytes.len() > bytes_max {
             return Err(DecodeError::TooLarge(bytes.len()).into());
         }
+
         let mut rest = bytes;
         let [version] = take(&mut rest)?;
         if version != VERSION && !is_format_2 {
@@ -232,20 +247,24 @@ impl<'a> AnyTransaction<'a> {
         let nonce = u64::from_be_bytes(take(&mut rest)?);
         let fee = u64::from_be_bytes(take(&mut rest)?);
         let expiry_height = u64::from_be_bytes(take(&mut rest)?);
-        let ((action, capacity), envelope, signers) = if is_format_2 {
-            let (action, capacity, envelope) = format2::read(sender, kind_or_signers, protocol, &mut rest)?;
-            ((action, capacity), Some(envelope), kind_or_signers)
+
+        let Body { action, capacity, envelope } = if is_format_2 {
+            format2::read(sender, kind_or_signers, protocol, &mut rest)?
         } else {
-            (AnyAction::read(kind_or_signers, protocol, &mut rest)?, None, 1)
+            let (action, capacity) = AnyAction::read(kind_or_signers, protocol, &mut rest)?;
+            Body { action, capacity, envelope: None }
         };
+
         let (signed, signatures) = bytes.split_at(bytes.len() - rest.len());
         let signature = take(&mut rest)?;
+        let signers = if is_format_2 { kind_or_signers } else { 1 };
         for _ in 1..signers {
             take::<SIGNATURE_BYTES>(&mut rest)?;
         }
         if !rest.is_empty() {
             return Err(DecodeError::TrailingBytes.into());
         }
+
         let chain = ChainId::from_padded(chain).ok_or(DecodeError::MalformedChainId)?;
         if expiry_height == 0 {
             return Err(DecodeError::ZeroExpiryHeight.into());
@@ -263,7 +282,8 @@ impl<'a, A: Debit> Transaction<'a, A> {
 
     /// The message the signature is over, in two parts.
     pub fn signed_message(&self) -> [&'a [u8]; 2] {
-        [if self.envelope.is_some() { format2::SIGNATURE_DOMAIN } else { SIGNATURE_DOMAIN }, self.signed]
+        let domain = if self.envelope.is_some() { format2::SIGNATURE_DOMAIN } else { SIGNATURE_DOMAIN };
+        [domain, self.signed]
     }
 
     /// The keys that sign. In format 1, that is the sender's address.

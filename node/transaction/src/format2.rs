@@ -3,6 +3,8 @@
 //! It begins like format 1, with the number of signers in place of the kind. This module handles what follows the
 //! expiry height.
 
+use std::ops::RangeInclusive;
+
 use bizra_proto::capacity::Capacity;
 use bizra_simplex::Protocol;
 use bizra_simplex::types::Digest;
@@ -10,7 +12,7 @@ use bizra_simplex::types::Digest;
 use super::action::AnyAction;
 use super::asset::AssetId;
 use super::ballot::write_capacity;
-use super::codec::{SIGNATURE_BYTES, read_memo, take, write_memo};
+use super::codec::{Body, SIGNATURE_BYTES, read_memo, take, write_memo};
 use super::identifier::Address;
 use super::instruction::{Instruction, PartyAction};
 use super::invalid::{InvalidTransaction, require};
@@ -30,6 +32,15 @@ pub const PARTIES_MAX: usize = 4;
 
 /// The most signers of a transaction: enough to replace eight keys with eight others.
 pub const SIGNERS_MAX: usize = 16;
+
+/// The kinds of validator owners' operations and votes, whose bodies are those of format 1.
+const OWNER_KINDS: RangeInclusive<u8> = 2..=12;
+
+/// The sender's index among the parties.
+const SENDER_INDEX: u8 = 0;
+
+/// The bytes, apart from keys and signatures, that weigh as much as a plain transfer.
+const BYTES_PER_WEIGHT: usize = 256;
 
 /// The fields that only format 2 has.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,7 +62,8 @@ impl Envelope {
 /// Returns the bytes before the signatures, or `None` if `encoded` is not in format 2.
 pub(crate) fn without_signatures(encoded: &[u8]) -> Option<&[u8]> {
     let [VERSION, signers, ..] = *encoded else { return None };
-    encoded.get(..encoded.len().checked_sub(usize::from(signers) * SIGNATURE_BYTES)?)
+    let length = encoded.len().checked_sub(usize::from(signers) * SIGNATURE_BYTES)?;
+    encoded.get(..length)
 }
 
 /// The number of plain transfers that an encoded transaction counts as in a node's limits. In format 2, each signature
@@ -59,7 +71,9 @@ pub(crate) fn without_signatures(encoded: &[u8]) -> Option<&[u8]> {
 pub fn weight(encoded: &[u8]) -> usize {
     let [VERSION, signers, ..] = *encoded else { return 1 };
     let signers = usize::from(signers).clamp(1, SIGNERS_MAX);
-    signers + encoded.len().min(FORMAT_2_MAX_BYTES).saturating_sub(signers * (KEY_BYTES + SIGNATURE_BYTES)) / 256
+    let signer_bytes = signers * (KEY_BYTES + SIGNATURE_BYTES);
+    let other_bytes = encoded.len().min(FORMAT_2_MAX_BYTES).saturating_sub(signer_bytes);
+    signers + other_bytes / BYTES_PER_WEIGHT
 }
 
 /// The sender, and then the other parties in the order of their first action.
@@ -88,6 +102,7 @@ pub(crate) fn write(
     buffer: &mut Vec<u8>,
 ) -> Result<(), InvalidTransaction> {
     buffer.extend_from_slice(&envelope.genesis_hash.0);
+
     let signers = envelope.signers.len();
     match *action {
         AnyAction::Transfer { recipient, amount, .. } => {
@@ -97,11 +112,13 @@ pub(crate) fn write(
         AnyAction::Atomic { ref actions, .. } => write_actions(sender, signers, actions, buffer)?,
         AnyAction::Operation(_) | AnyAction::Ballot(_) => {
             check_counts(signers, 1, 1)?;
-            buffer.extend_from_slice(&[0, 1, action.kind()?, 0]);
+            // No other parties, and one action.
+            buffer.extend_from_slice(&[0, 1, action.kind()?, SENDER_INDEX]);
             action.write(buffer)?;
             write_capacity(capacity, buffer);
         }
     }
+
     write_memo(action.memo(), buffer)?;
     write_keys(&envelope.signers, buffer);
     Ok(())
@@ -115,8 +132,10 @@ fn write_actions(
 ) -> Result<(), InvalidTransaction> {
     let parties = parties_of(sender, actions);
     check_counts(signers, parties.len(), actions.len())?;
+
     buffer.push(parties.len() as u8 - 1);
     buffer.extend(parties[1..].iter().flat_map(|party| party.0));
+
     buffer.push(actions.len() as u8);
     for PartyAction { party, instruction } in actions {
         let index = parties.iter().take_while(|other| *other != party).count();
@@ -132,7 +151,7 @@ pub(crate) fn read<'a>(
     signers: u8,
     protocol: Protocol,
     rest: &mut &'a [u8],
-) -> Result<(AnyAction<'a>, Option<Capacity>, Envelope), InvalidTransaction> {
+) -> Result<Body<'a>, InvalidTransaction> {
     let genesis_hash = Digest(take(rest)?);
     let [others] = take(rest)?;
     let mut parties = vec![sender];
@@ -141,12 +160,16 @@ pub(crate) fn read<'a>(
     }
     let [count] = take(rest)?;
     check_counts(signers.into(), parties.len(), count.into())?;
-    let (action, capacity) = if let (0, 1, [kind @ 2..=12, 0, body @ ..]) = (others, count, *rest) {
+
+    let is_single_action = others == 0 && count == 1;
+    let (action, capacity) = if is_single_action
+        && let [kind, SENDER_INDEX, body @ ..] = *rest
+        && OWNER_KINDS.contains(kind)
+    {
         *rest = body;
-        let action = AnyAction::read(*kind, protocol, rest);
-        let action = action.map_err(|error| error.in_action(0))?;
+        let decoded = AnyAction::read(*kind, protocol, rest).map_err(|error| error.in_action(0))?;
         require(read_memo(rest)?.is_empty(), "a validator owner's operation or vote cannot have a memo")?;
-        action
+        decoded
     } else {
         let mut actions = Vec::with_capacity(count.into());
         for index in 0..count {
@@ -158,13 +181,15 @@ pub(crate) fn read<'a>(
         )?;
         (AnyAction::Atomic { actions, memo: read_memo(rest)? }, None)
     };
-    Ok((action, capacity, Envelope { genesis_hash, signers: read_keys(signers, rest)? }))
+
+    let envelope = Envelope { genesis_hash, signers: read_keys(signers, rest)? };
+    Ok(Body { action, capacity, envelope: Some(envelope) })
 }
 
 fn read_action(parties: &[Address], rest: &mut &[u8]) -> Result<PartyAction, InvalidTransaction> {
     let [kind, party] = take(rest)?;
     require(
-        !(2..=12).contains(&kind),
+        !OWNER_KINDS.contains(&kind),
         "a validator owner's operation or vote must be the only action, and the sender's",
     )?;
     let party = parties.get(usize::from(party)).ok_or(InvalidTransaction::breaks("its party is not listed"))?;

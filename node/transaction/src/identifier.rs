@@ -47,7 +47,8 @@ impl ChainId {
         let length = padded.iter().position(|&byte| byte == 0).unwrap_or(padded.len());
         let (name, padding) = padded.split_at(length);
         let name = std::str::from_utf8(name).ok()?;
-        (ceremony::is_chain_id(name) && padding.iter().all(|&byte| byte == 0)).then_some(Self(padded))
+        let is_valid = ceremony::is_chain_id(name) && padding.iter().all(|&byte| byte == 0);
+        is_valid.then_some(Self(padded))
     }
 
     /// True on every chain except [`OPAQUE_CHAIN`]: a transaction is valid only with its sender's signature.

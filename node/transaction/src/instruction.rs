@@ -6,6 +6,15 @@ use super::identifier::Address;
 use super::invalid::InvalidTransaction;
 use super::keys::KeyList;
 
+const PAY: u8 = 13;
+const CREATE_ASSET: u8 = 14;
+const MINT: u8 = 15;
+const BURN: u8 = 16;
+const SET_HOLDER: u8 = 17;
+const CLAWBACK: u8 = 18;
+const SET_ASSET: u8 = 19;
+const SET_KEYS: u8 = 20;
+
 /// One action of an atomic transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartyAction {
@@ -55,20 +64,19 @@ impl Instruction {
 
     fn kind_and_name(&self) -> (u8, &'static str) {
         match self {
-            Self::Pay { .. } => (13, "Pay"),
-            Self::CreateAsset(_) => (14, "CreateAsset"),
-            Self::Mint { .. } => (15, "Mint"),
-            Self::Burn { .. } => (16, "Burn"),
-            Self::SetHolder { .. } => (17, "SetHolder"),
-            Self::Clawback { .. } => (18, "Clawback"),
-            Self::SetAsset { .. } => (19, "SetAsset"),
-            Self::SetKeys(_) => (20, "SetKeys"),
+            Self::Pay { .. } => (PAY, "Pay"),
+            Self::CreateAsset(_) => (CREATE_ASSET, "CreateAsset"),
+            Self::Mint { .. } => (MINT, "Mint"),
+            Self::Burn { .. } => (BURN, "Burn"),
+            Self::SetHolder { .. } => (SET_HOLDER, "SetHolder"),
+            Self::Clawback { .. } => (CLAWBACK, "Clawback"),
+            Self::SetAsset { .. } => (SET_ASSET, "SetAsset"),
+            Self::SetKeys(_) => (SET_KEYS, "SetKeys"),
         }
     }
 
     pub(crate) fn write(&self, buffer: &mut Vec<u8>) {
         let mut put = |fields: &[&[u8]]| buffer.extend(fields.iter().copied().flatten());
-        let setting = |value: &Option<bool>| [value.map_or(0, |is_on| 1 + u8::from(is_on))];
         match self {
             Self::Pay { asset, recipient, amount } | Self::Mint { asset, recipient, amount } => {
                 put(&[&asset.0.to_be_bytes(), &recipient.0, &amount.to_be_bytes()]);
@@ -76,7 +84,7 @@ impl Instruction {
             Self::CreateAsset(definition) => put(&[&definition.encode()]),
             Self::Burn { asset, amount } => put(&[&asset.0.to_be_bytes(), &amount.to_be_bytes()]),
             Self::SetHolder { asset, holder, allowed, frozen } => {
-                put(&[&asset.0.to_be_bytes(), &holder.0, &setting(allowed), &setting(frozen)]);
+                put(&[&asset.0.to_be_bytes(), &holder.0, &encode_setting(*allowed), &encode_setting(*frozen)]);
             }
             Self::Clawback { asset, holder, recipient, amount } => {
                 put(&[&asset.0.to_be_bytes(), &holder.0, &recipient.0, &amount.to_be_bytes()]);
@@ -89,7 +97,7 @@ impl Instruction {
                         None => put(&[&[0]]),
                     }
                 }
-                put(&[&setting(paused)]);
+                put(&[&encode_setting(*paused)]);
             }
             Self::SetKeys(keys) => put(&[&keys.encode()]),
         }
@@ -100,23 +108,25 @@ impl Instruction {
         let address = |rest: &mut &[u8]| take(rest).map(Address);
         let amount = |rest: &mut &[u8]| take(rest).map(u64::from_be_bytes);
         Ok(match kind {
-            13 => Self::Pay { asset: asset(rest)?, recipient: address(rest)?, amount: amount(rest)? },
-            14 => Self::CreateAsset(AssetDefinition::decode(&take(rest)?).map_err(InvalidTransaction::breaks)?),
-            15 => Self::Mint { asset: asset(rest)?, recipient: address(rest)?, amount: amount(rest)? },
-            16 => Self::Burn { asset: asset(rest)?, amount: amount(rest)? },
-            17 => Self::SetHolder {
+            PAY => Self::Pay { asset: asset(rest)?, recipient: address(rest)?, amount: amount(rest)? },
+            CREATE_ASSET => {
+                Self::CreateAsset(AssetDefinition::decode(&take(rest)?).map_err(InvalidTransaction::breaks)?)
+            }
+            MINT => Self::Mint { asset: asset(rest)?, recipient: address(rest)?, amount: amount(rest)? },
+            BURN => Self::Burn { asset: asset(rest)?, amount: amount(rest)? },
+            SET_HOLDER => Self::SetHolder {
                 asset: asset(rest)?,
                 holder: address(rest)?,
                 allowed: read_setting(rest)?,
                 frozen: read_setting(rest)?,
             },
-            18 => Self::Clawback {
+            CLAWBACK => Self::Clawback {
                 asset: asset(rest)?,
                 holder: address(rest)?,
                 recipient: address(rest)?,
                 amount: amount(rest)?,
             },
-            19 => Self::SetAsset {
+            SET_ASSET => Self::SetAsset {
                 asset: asset(rest)?,
                 roles: Roles {
                     administrator: read_role(rest)?,
@@ -125,16 +135,25 @@ impl Instruction {
                 },
                 paused: read_setting(rest)?,
             },
-            20 => Self::SetKeys(KeyList::read(rest)?),
+            SET_KEYS => Self::SetKeys(KeyList::read(rest)?),
             kind => return Err(DecodeError::UnknownKind(kind).into()),
         })
+    }
+}
+
+fn encode_setting(setting: Option<bool>) -> [u8; 1] {
+    match setting {
+        None => [0],
+        Some(false) => [1],
+        Some(true) => [2],
     }
 }
 
 fn read_setting(rest: &mut &[u8]) -> Result<Option<bool>, InvalidTransaction> {
     match take(rest)? {
         [0] => Ok(None),
-        [value @ (1 | 2)] => Ok(Some(value == 2)),
+        [1] => Ok(Some(false)),
+        [2] => Ok(Some(true)),
         _ => Err(InvalidTransaction::breaks("a setting must be 0 (unchanged), 1 (off) or 2 (on)")),
     }
 }

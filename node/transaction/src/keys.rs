@@ -50,7 +50,8 @@ impl KeyList {
     /// True if enough of the keys are among `signers`. A repeated signer counts once.
     pub fn accepts(&self, signers: &[Address]) -> bool {
         let signed = self.keys.iter().filter(|key| signers.contains(key)).count();
-        signed << u8::from(planted(Bug::SignerCountedTwice)) >= self.threshold.into()
+        let counted = if planted(Bug::SignerCountedTwice) { 2 * signed } else { signed };
+        counted >= usize::from(self.threshold)
     }
 
     /// The encoding, in transactions and in the ledger's state.
@@ -93,5 +94,6 @@ pub(crate) fn read_keys(count: u8, rest: &mut &[u8]) -> Result<Vec<Address>, Inv
         require(scheme == ED25519, "the signature scheme of every key must be 1 (Ed25519)")?;
         keys.push(Address(key));
     }
-    check_keys(&keys).map(|()| keys)
+    check_keys(&keys)?;
+    Ok(keys)
 }

@@ -21,6 +21,16 @@ use super::identifier::Address;
 
 const KEY_PROOF_DOMAIN: &[u8] = b"bizra/v1/consensus-key\0";
 
+const RESERVE_STAKE: u8 = 2;
+const RELEASE_STAKE: u8 = 3;
+const REGISTER_VALIDATOR: u8 = 4;
+const DEREGISTER_VALIDATOR: u8 = 5;
+const ACTIVATE_VALIDATOR: u8 = 6;
+const DEACTIVATE_VALIDATOR: u8 = 7;
+const ROTATE_CONSENSUS_KEY: u8 = 8;
+const REPORT_EQUIVOCATION: u8 = 9;
+const UPDATE_PARAMETERS: u8 = 10;
+
 /// A change of the validator registry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
@@ -119,15 +129,15 @@ impl Operation {
     /// The kind number in the encoding.
     pub fn kind(&self) -> u8 {
         match self {
-            Self::ReserveStake { .. } => 2,
-            Self::ReleaseStake { .. } => 3,
-            Self::RegisterValidator { .. } => 4,
-            Self::DeregisterValidator => 5,
-            Self::ActivateValidator(_) => 6,
-            Self::DeactivateValidator => 7,
-            Self::RotateConsensusKey(_) => 8,
-            Self::ReportEquivocation(_) => 9,
-            Self::UpdateParameters(_) => 10,
+            Self::ReserveStake { .. } => RESERVE_STAKE,
+            Self::ReleaseStake { .. } => RELEASE_STAKE,
+            Self::RegisterValidator { .. } => REGISTER_VALIDATOR,
+            Self::DeregisterValidator => DEREGISTER_VALIDATOR,
+            Self::ActivateValidator(_) => ACTIVATE_VALIDATOR,
+            Self::DeactivateValidator => DEACTIVATE_VALIDATOR,
+            Self::RotateConsensusKey(_) => ROTATE_CONSENSUS_KEY,
+            Self::ReportEquivocation(_) => REPORT_EQUIVOCATION,
+            Self::UpdateParameters(_) => UPDATE_PARAMETERS,
         }
     }
 
@@ -182,32 +192,15 @@ impl Operation {
 
     pub(crate) fn read(kind: u8, rest: &mut &[u8]) -> Result<Self, DecodeError> {
         Ok(match kind {
-            2 => Self::ReserveStake { amount: u64::from_be_bytes(take(rest)?) },
-            3 => Self::ReleaseStake { amount: u64::from_be_bytes(take(rest)?) },
-            4 => {
-                let [length] = take(rest)?;
-                let (name, tail) = rest.split_at_checked(usize::from(length)).ok_or(DecodeError::Truncated)?;
-                *rest = tail;
-                let name = std::str::from_utf8(name).ok().filter(|name| is_node_name(name));
-                Self::RegisterValidator { name: name.ok_or(DecodeError::MalformedBody)?.to_owned() }
-            }
-            5 => Self::DeregisterValidator,
-            6 => Self::ActivateValidator(read_proof(rest)?),
-            7 => Self::DeactivateValidator,
-            8 => Self::RotateConsensusKey(read_proof(rest)?),
-            9 => {
-                let public_key = take(rest)?;
-                let (epoch, view) = (u64::from_be_bytes(take(rest)?), u64::from_be_bytes(take(rest)?));
-                let mut read = || {
-                    let [kind] = take(rest)?;
-                    let kind = VoteKind::from_number(kind).ok_or(DecodeError::MalformedBody)?;
-                    let digest = Digest(take(rest)?);
-                    let vote = Vote { epoch: Epoch(epoch), view: View(view), kind, digest };
-                    Ok((vote, Signature(take(rest)?)))
-                };
-                Self::ReportEquivocation(Equivocation { public_key, first: read()?, second: read()? })
-            }
-            10 => {
+            RESERVE_STAKE => Self::ReserveStake { amount: u64::from_be_bytes(take(rest)?) },
+            RELEASE_STAKE => Self::ReleaseStake { amount: u64::from_be_bytes(take(rest)?) },
+            REGISTER_VALIDATOR => Self::RegisterValidator { name: read_name(rest)? },
+            DEREGISTER_VALIDATOR => Self::DeregisterValidator,
+            ACTIVATE_VALIDATOR => Self::ActivateValidator(read_proof(rest)?),
+            DEACTIVATE_VALIDATOR => Self::DeactivateValidator,
+            ROTATE_CONSENSUS_KEY => Self::RotateConsensusKey(read_proof(rest)?),
+            REPORT_EQUIVOCATION => Self::ReportEquivocation(read_equivocation(rest)?),
+            UPDATE_PARAMETERS => {
                 let parameters = Parameters::decode(&take(rest)?);
                 parameters.check().map_err(|_| DecodeError::MalformedBody)?;
                 Self::UpdateParameters(parameters)
@@ -215,6 +208,30 @@ impl Operation {
             kind => return Err(DecodeError::UnknownKind(kind)),
         })
     }
+}
+
+fn read_name(rest: &mut &[u8]) -> Result<String, DecodeError> {
+    let [length] = take(rest)?;
+    let bytes = rest.split_off(..usize::from(length)).ok_or(DecodeError::Truncated)?;
+    let name = std::str::from_utf8(bytes).ok().filter(|name| is_node_name(name));
+    name.map(str::to_owned).ok_or(DecodeError::MalformedBody)
+}
+
+fn read_equivocation(rest: &mut &[u8]) -> Result<Equivocation, DecodeError> {
+    let public_key = take(rest)?;
+    let epoch = Epoch(u64::from_be_bytes(take(rest)?));
+    let view = View(u64::from_be_bytes(take(rest)?));
+    let first = read_signed_vote(epoch, view, rest)?;
+    let second = read_signed_vote(epoch, view, rest)?;
+    Ok(Equivocation { public_key, first, second })
+}
+
+fn read_signed_vote(epoch: Epoch, view: View, rest: &mut &[u8]) -> Result<(Vote, Signature), DecodeError> {
+    let [kind] = take(rest)?;
+    let kind = VoteKind::from_number(kind).ok_or(DecodeError::MalformedBody)?;
+    let digest = Digest(take(rest)?);
+    let signature = Signature(take(rest)?);
+    Ok((Vote { epoch, view, kind, digest }, signature))
 }
 
 fn read_proof(rest: &mut &[u8]) -> Result<KeyProof, DecodeError> {

@@ -60,9 +60,11 @@ impl UnsignedTransaction {
         let AnyTransaction { sender, terms, action, envelope, .. } = self.decode()?;
         let is_policy_vote = matches!(action, AnyAction::Ballot(Ballot::UpdatePolicy(_)));
         require(is_policy_vote, "only a policy vote can include a capacity")?;
+
         if let Some(envelope) = envelope {
             return Self::encode_format_2(sender, &terms, &envelope, &action, capacity);
         }
+
         let mut message = Self::new(sender, &terms, &action)?.message().to_vec();
         write_capacity(capacity, &mut message);
         Self::checked(message, 1)
