@@ -19,8 +19,13 @@ pub fn is_authorized(
     signers: &[Address],
     read: impl FnOnce(&EntryKey) -> Result<Option<Vec<u8>>, StorageError>,
 ) -> Result<bool, StorageError> {
-    if !account.has_keys || planted(Bug::RevokedKeyAccepted) && signers.contains(&address) {
+    if !account.has_keys {
         return Ok(signers.contains(&address));
     }
-    Ok(decode_keys(address, read(&EntryKey::of(Domain::Keys, address))?)?.accepts(signers))
+    if planted(Bug::RevokedKeyAccepted) && signers.contains(&address) {
+        return Ok(true);
+    }
+
+    let stored = read(&EntryKey::of(Domain::Keys, address))?;
+    Ok(decode_keys(address, stored)?.accepts(signers))
 }

@@ -16,6 +16,13 @@ use crate::validator::{Domain, Entries, EntryKey, OperationError, Registry};
 /// The limit of a chain that has not voted for another.
 pub const ACCOUNTS_MAX: u64 = Capacity::DEFAULT.entries_max.get();
 
+/// The size of the owners' reserve, in accounts.
+const OWNERS_RESERVE_UNITS: u64 = 10_000;
+
+/// Each other reserve is this fraction of the limit, but no less than [`OPEN_RESERVE_MIN_UNITS`].
+const OPEN_RESERVE_DIVISOR: u64 = 100;
+const OPEN_RESERVE_MIN_UNITS: u64 = 100;
+
 /// Room beyond the limit. The discriminant is the number of the entry that counts its use.
 #[derive(Clone, Copy)]
 enum Reserve {
@@ -28,8 +35,8 @@ enum Reserve {
 impl Reserve {
     fn units(self, entries_max: u64) -> u64 {
         match self {
-            Self::Owners => 10_000,
-            Self::Keys | Self::Freezes => (entries_max / 100).max(100),
+            Self::Owners => OWNERS_RESERVE_UNITS,
+            Self::Keys | Self::Freezes => (entries_max / OPEN_RESERVE_DIVISOR).max(OPEN_RESERVE_MIN_UNITS),
         }
     }
 
@@ -75,19 +82,23 @@ impl Growth {
         if self.count_after <= limit {
             return Ok(None);
         }
+
         let is_for_owner = self.is_for_owner(registry, rules);
         if !rules.has_capacity {
             let fits = is_for_owner && self.count_after - limit <= Reserve::Owners.units(limit);
             return if fits { Ok(None) } else { Err(Failure::AccountLimitReached.into()) };
         }
-        let open = match self.purpose {
+
+        let open_reserve = match self.purpose {
             Purpose::Rotation(_) => return Ok(None),
             Purpose::Keys(_) => Some(Reserve::Keys),
             Purpose::Freeze => Some(Reserve::Freezes),
             Purpose::Ordinary | Purpose::Account(_) => None,
         };
-        for reserve in open.into_iter().chain(is_for_owner.then_some(Reserve::Owners)) {
-            let used = read(&reserve.key())?.as_deref().map_or(Ok(0), decode_count)?.saturating_add(self.units);
+        let owners_reserve = is_for_owner.then_some(Reserve::Owners);
+        for reserve in open_reserve.into_iter().chain(owners_reserve) {
+            let used_before = read(&reserve.key())?.as_deref().map_or(Ok(0), decode_count)?;
+            let used = used_before.saturating_add(self.units);
             if used <= reserve.units(limit) {
                 return Ok(Some((reserve.key(), used.to_be_bytes().to_vec())));
             }
@@ -108,7 +119,10 @@ impl Growth {
 
 /// Makes all of each reserve available again.
 pub(crate) fn refill_reserves(entries: &mut impl Entries) -> Result<(), StorageError> {
-    [Reserve::Owners, Reserve::Keys, Reserve::Freezes].into_iter().try_for_each(|one| entries.set(one.key(), None))
+    for reserve in [Reserve::Owners, Reserve::Keys, Reserve::Freezes] {
+        entries.set(reserve.key(), None)?;
+    }
+    Ok(())
 }
 
 /// Reads an entry of [`Domain::AccountCount`] or [`Domain::Reserves`].
@@ -121,7 +135,8 @@ pub fn decode_count(stored: &[u8]) -> Result<u64, StorageError> {
 pub(crate) fn read_count(state: &mut impl State) -> Result<u64, StorageError> {
     let Some(stored) = state.entries().get(&EntryKey::single(Domain::AccountCount))? else {
         let count = state.count_accounts()?;
-        return write_count(state.entries(), count).map(|()| count);
+        write_count(state.entries(), count)?;
+        return Ok(count);
     };
     decode_count(&stored)
 }

@@ -25,20 +25,23 @@ impl Account {
 
     /// The stored form.
     pub fn encode(self) -> [u8; Self::BYTES] {
+        let keys_flag = if self.has_keys { HAS_KEYS } else { 0 };
         let mut bytes = [0; Self::BYTES];
         bytes[..8].copy_from_slice(&self.balance.to_be_bytes());
-        bytes[8..].copy_from_slice(&(self.nonce | if self.has_keys { HAS_KEYS } else { 0 }).to_be_bytes());
+        bytes[8..].copy_from_slice(&(self.nonce | keys_flag).to_be_bytes());
         bytes
     }
 
     /// Reads the stored form.
     pub fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
-        let mut fields = Fields(bytes);
-        let mut read = || {
-            let (balance, nonce) = (fields.u64()?, fields.u64()?);
-            fields.end().map(|()| Self { balance, nonce: nonce & !HAS_KEYS, has_keys: nonce & HAS_KEYS != 0 })
-        };
-        read().ok_or_else(|| StorageError::Corrupt("a stored account cannot be decoded".to_owned()))
+        Self::read(Fields(bytes)).ok_or_else(|| StorageError::Corrupt("a stored account cannot be decoded".to_owned()))
+    }
+
+    fn read(mut fields: Fields<'_>) -> Option<Self> {
+        let balance = fields.u64()?;
+        let nonce_and_flag = fields.u64()?;
+        fields.end()?;
+        Some(Self { balance, nonce: nonce_and_flag & !HAS_KEYS, has_keys: nonce_and_flag & HAS_KEYS != 0 })
     }
 }
 
@@ -61,6 +64,11 @@ impl Touched {
     /// True if the block changed it.
     pub fn changed(&self) -> bool {
         self.before != self.account
+    }
+
+    fn load(&mut self, stored: Account) {
+        self.before = stored;
+        self.account = stored;
     }
 }
 
@@ -98,16 +106,17 @@ impl BlockAccounts {
         let mut missing = Vec::new();
         for touched in &mut self.touched {
             match known(&touched.address) {
-                Some(account) => (touched.before, touched.account) = (account, account),
+                Some(account) => touched.load(account),
                 None => missing.push(touched),
             }
         }
         if missing.is_empty() {
             return Ok(());
         }
+
         let addresses: Vec<Address> = missing.iter().map(|touched| touched.address).collect();
         for (touched, account) in missing.into_iter().zip(read(&addresses)?) {
-            (touched.before, touched.account) = (account, account);
+            touched.load(account);
         }
         Ok(())
     }
@@ -130,7 +139,9 @@ impl BlockAccounts {
     /// Replaces the account in a slot.
     pub fn set(&mut self, Slot(index): Slot, account: Account) {
         if let Some(touched) = self.touched.get_mut(index as usize) {
-            self.growth += i64::from(account != Account::default()) - i64::from(touched.account != Account::default());
+            let was_used = touched.account != Account::default();
+            let is_used = account != Account::default();
+            self.growth += i64::from(is_used) - i64::from(was_used);
             touched.account = account;
         }
     }

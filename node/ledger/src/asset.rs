@@ -8,6 +8,10 @@ use crate::validator::{Domain, EntryKey};
 
 const HOLDING_DOMAIN: &[u8] = b"bizra/v1/holding\0";
 
+/// The flags in the stored form of a holding.
+const ALLOWED: u32 = 1;
+const FROZEN: u32 = 2;
+
 fn corrupt(what: &str) -> StorageError {
     StorageError::Corrupt(format!("a stored {what} cannot be decoded"))
 }
@@ -38,13 +42,16 @@ impl Asset {
 
     /// Reads the stored form.
     pub fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
-        let mut fields = Fields(bytes);
-        let mut read = || {
-            let (issuer, definition) = (Address(fields.take()?), AssetDefinition::decode(&fields.take()?).ok()?);
-            let (supply, paused) = (fields.u64()?, fields.u8()?.try_into().ok()?);
-            fields.end().map(|()| Self { issuer, definition, supply, paused })
-        };
-        read().ok_or_else(|| corrupt("asset"))
+        Self::read(Fields(bytes)).ok_or_else(|| corrupt("asset"))
+    }
+
+    fn read(mut fields: Fields<'_>) -> Option<Self> {
+        let issuer = Address(fields.take()?);
+        let definition = AssetDefinition::decode(&fields.take()?).ok()?;
+        let supply = fields.u64()?;
+        let paused = fields.u8()?.try_into().ok()?;
+        fields.end()?;
+        Some(Self { issuer, definition, supply, paused })
     }
 
     /// Reads the entry [`Domain::AssetCount`], which is absent until the first asset is created.
@@ -80,18 +87,22 @@ impl Holding {
 
     /// The stored form. It has the size of an account, so it shares the cache and the commitment's fast path.
     pub fn encode(&self) -> Vec<u8> {
-        let flags = u32::from(self.allowed) | u32::from(self.frozen) << 1;
+        let allowed_flag = if self.allowed { ALLOWED } else { 0 };
+        let frozen_flag = if self.frozen { FROZEN } else { 0 };
+        let flags = allowed_flag | frozen_flag;
         [&self.balance.to_be_bytes()[..], &self.asset.0.to_be_bytes(), &flags.to_be_bytes()].concat()
     }
 
     /// Reads the stored form.
     pub fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
-        let mut fields = Fields(bytes);
-        let mut read = || {
-            let (balance, asset, flags) =
-                (fields.u64()?, AssetId(fields.u32()?), fields.u32().filter(|bits| *bits < 4)?);
-            fields.end().map(|()| Self { asset, balance, allowed: flags & 1 != 0, frozen: flags & 2 != 0 })
-        };
-        read().ok_or_else(|| corrupt("holding"))
+        Self::read(Fields(bytes)).ok_or_else(|| corrupt("holding"))
+    }
+
+    fn read(mut fields: Fields<'_>) -> Option<Self> {
+        let balance = fields.u64()?;
+        let asset = AssetId(fields.u32()?);
+        let flags = fields.u32().filter(|flags| *flags <= (ALLOWED | FROZEN))?;
+        fields.end()?;
+        Some(Self { asset, balance, allowed: flags & ALLOWED != 0, frozen: flags & FROZEN != 0 })
     }
 }

@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use bizra_simplex::types::{Digest, Epoch, Height};
 use bizra_simplex::{Block, Protocol, Rules, Version};
-use bizra_transaction::{AnyAction, AnyTransaction, TraceId, Transaction, TransactionId, Verify};
+use bizra_transaction::{AnyAction, AnyTransaction, Terms, TraceId, Transaction, TransactionId, Verify};
 use bytes::Bytes;
 
 use crate::accounts::BlockAccounts;
-use crate::effect::{self, Effect, Moment};
+use crate::effect::{self, Effect, Moment, VotedValues};
 use crate::execution::{ExecutionContext, Skip, Step, StepAction, Verdict, apply};
 use crate::payload::Payload;
 use crate::receipt::Receipt;
@@ -59,6 +59,15 @@ pub struct BlockEnvironment<'a> {
     pub domain: &'a dyn Fn(Epoch) -> Digest,
     /// Checks signatures.
     pub verify: Verify<'a>,
+}
+
+impl BlockEnvironment<'_> {
+    /// Returns the digest of the block at `wanted`, if it is at most [`RECENT_BLOCKS`] below the block at `height`.
+    fn recent_block(&self, height: u64, wanted: u64) -> Option<Digest> {
+        let depth = height.checked_sub(wanted).filter(|depth| (1..=RECENT_BLOCKS).contains(depth))?;
+        let index = self.recent.len().checked_sub(depth as usize)?;
+        self.recent.get(index).copied()
+    }
 }
 
 /// A transaction at its position in a block.
@@ -136,10 +145,11 @@ pub fn execute<S: State>(
     sums: &mut Sums,
     registry: &mut Registry,
     state: &mut S,
-    surroundings: &BlockEnvironment<'_>,
+    environment: &BlockEnvironment<'_>,
 ) -> Result<Executed, StorageError> {
     let height = block.height.0;
     let rules = protocol(registry, block.epoch)?.rules();
+
     let mut accounts = BlockAccounts::with_capacity(2 * transactions.len());
     let steps = plan(transactions, &mut accounts, state.entries())?;
     let ids: Vec<TransactionId> = transactions.iter().map(|transaction| TransactionId::of(transaction.bytes)).collect();
@@ -147,11 +157,7 @@ pub fn execute<S: State>(
     state.load(&mut accounts)?;
     let accounts_before = rules.limits_accounts.then(|| account_limit::read_count(state)).transpose()?;
 
-    let recent = surroundings.recent;
-    let recent_block = |wanted: u64| {
-        let below = height.checked_sub(wanted).filter(|below| (1..=RECENT_BLOCKS).contains(below))?;
-        recent.get(recent.len().checked_sub(below as usize)?).copied()
-    };
+    let recent_block = |wanted: u64| environment.recent_block(height, wanted);
     let mut context = ExecutionContext {
         fees: &mut sums.fees,
         money: &mut sums.money,
@@ -163,68 +169,118 @@ pub fn execute<S: State>(
             entries: state.entries(),
             height,
             recent_block: &recent_block,
-            domain: surroundings.domain,
-            verify: surroundings.verify,
+            domain: environment.domain,
+            verify: environment.verify,
             proof_checks: &mut ProofChecks::default(),
             notes: &mut SideEffects::default(),
         },
     };
+
     context.registry.note_signal(block, context.turn.entries)?;
     let skipped_views = context.registry.note_turns(block, context.turn.entries)?;
-    let (mut effects, mut reports) = (Vec::new(), Vec::new());
-    for equivocation in &block.equivocations {
-        let ExecutionContext { registry, money, turn, .. } = &mut context;
-        let report = registry.take_report(block.epoch.0, equivocation, money, turn)?;
-        effects.extend(report.map(|report| (Moment::BeforeTransactions, effect::of_report(report))));
-        reports.extend(report);
-    }
-    let (mut receipts, mut skipped) = (Vec::with_capacity(steps.len()), Vec::new());
-    // Under rules where a failure consumes no nonce, only this set detects duplicates within the block.
-    let mut executed = HashSet::new();
-    for (place, ((step, id), known)) in steps.iter().zip(ids).zip(known).enumerate() {
-        let money = *context.money;
-        let verdict = if known || !rules.charges_failures && !executed.insert(id) {
-            // Report the reason that applies without the receipt lookup, which other nodes may have had no cause to do.
-            let used = rules.charges_failures && step.is_used(&accounts);
-            Verdict::Skipped(if used { Skip::Used } else { Skip::Known })
-        } else {
-            apply(step, height, &mut accounts, &mut context)?
-        };
-        let failure = match verdict {
-            Verdict::Applied => None,
-            Verdict::Failed(failure) => Some(failure),
-            Verdict::Skipped(reason) => {
-                skipped.push((place, id, reason));
-                continue;
-            }
-        };
-        let index = receipts.len() as u32;
-        if let StepAction::Operation(_, operation) = &step.action {
-            let notes = std::mem::take(context.turn.notes);
-            if failure.is_none() {
-                let of_operation = effect::of_operation(operation, (money, *context.money), notes, context.registry);
-                effects.extend(of_operation.into_iter().map(|effect| (Moment::With(index), effect)));
-            }
-        }
-        let failed_action =
-            if let [Effect::ActionFailed { action }] = context.effects[..] { Some(action) } else { None };
-        effects.extend(context.effects.drain(..).map(|effect| (Moment::With(index), effect)));
-        let trace = transactions.get(place).map(|transaction| transaction.trace).unwrap_or_default();
-        receipts.push((Receipt { id, height, index, failure, failed_action, trace }, place));
-    }
-    let account_count = context.account_count(&accounts);
-    if let Some(count) = account_count.filter(|_| accounts.growth() != 0) {
+    let mut executed = Executed {
+        accounts,
+        account_count: None,
+        charges_failures: rules.charges_failures,
+        skipped_views,
+        receipts: Vec::with_capacity(steps.len()),
+        skipped: Vec::new(),
+        effects: Vec::new(),
+        reports: Vec::new(),
+    };
+    executed.apply_reports(block, &mut context)?;
+    executed.apply_transactions(transactions, &steps, ids, known, &mut context)?;
+
+    executed.account_count = context.account_count(&executed.accounts);
+    if let Some(count) = executed.account_count
+        && executed.accounts.growth() != 0
+    {
         account_limit::write_count(state.entries(), count)?;
     }
+
     if height == sums.next_cutoff {
-        let before = (*registry.parameters(), registry.policy(), registry.capacity());
+        let before = VotedValues::of(registry);
         let cutoff = registry.cut_off(height, (block.epoch, rules), state.entries())?;
-        let cutoff = effect::of_cutoff(before, registry, height, cutoff);
-        effects.extend(cutoff.map(|effect| (Moment::AfterTransactions, effect)));
+        let effects = effect::of_cutoff(before, registry, height, cutoff);
+        executed.effects.extend(effects.map(|effect| (Moment::AfterTransactions, effect)));
         sums.next_cutoff = height.saturating_add(registry.parameters().epoch_blocks);
     }
-    let charges_failures = rules.charges_failures;
-    Ok(Executed { accounts, account_count, charges_failures, skipped_views, receipts, skipped, effects, reports })
+    Ok(executed)
+}
+
+impl Executed {
+    /// Executes the equivocation reports of the block itself.
+    fn apply_reports<E: Entries>(
+        &mut self,
+        block: &Block,
+        context: &mut ExecutionContext<'_, E>,
+    ) -> Result<(), StorageError> {
+        let ExecutionContext { registry, money, turn, .. } = context;
+        for equivocation in &block.equivocations {
+            if let Some(report) = registry.take_report(block.epoch.0, equivocation, money, turn)? {
+                self.effects.push((Moment::BeforeTransactions, effect::of_report(report)));
+                self.reports.push(report);
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies or skips each transaction. `steps`, `ids` and `known` have one element for each of `transactions`.
+    fn apply_transactions<E: Entries>(
+        &mut self,
+        transactions: &[Ordered<'_>],
+        steps: &[Step],
+        ids: Vec<TransactionId>,
+        known: Vec<bool>,
+        context: &mut ExecutionContext<'_, E>,
+    ) -> Result<(), StorageError> {
+        let height = context.turn.height;
+        // Under rules where a failure consumes no nonce, only this set detects duplicates within the block.
+        let mut seen = HashSet::new();
+
+        for (position, ((step, id), is_known)) in steps.iter().zip(ids).zip(known).enumerate() {
+            let totals_before = *context.money;
+            let is_duplicate = is_known || (!self.charges_failures && !seen.insert(id));
+            let verdict = if is_duplicate {
+                // Report the reason that applies without the receipt lookup, which other nodes may have had no cause
+                // to do.
+                let is_used = self.charges_failures && step.is_used(&self.accounts);
+                Verdict::Skipped(if is_used { Skip::Used } else { Skip::Known })
+            } else {
+                apply(step, height, &mut self.accounts, context)?
+            };
+
+            let failure = match verdict {
+                Verdict::Applied => None,
+                Verdict::Failed(failure) => Some(failure),
+                Verdict::Skipped(reason) => {
+                    self.skipped.push((position, id, reason));
+                    continue;
+                }
+            };
+
+            let index = self.receipts.len() as u32;
+            if let StepAction::Operation(_, operation) = &step.action {
+                // The notes are taken after a failure too, so that the next operation starts without any.
+                let notes = std::mem::take(context.turn.notes);
+                if failure.is_none() {
+                    let effects =
+                        effect::of_operation(operation, totals_before, *context.money, notes, context.registry);
+                    self.effects.extend(effects.into_iter().map(|effect| (Moment::With(index), effect)));
+                }
+            }
+
+            let failed_action = match context.effects[..] {
+                [Effect::ActionFailed { action }] => Some(action),
+                _ => None,
+            };
+            self.effects.extend(context.effects.drain(..).map(|effect| (Moment::With(index), effect)));
+
+            let trace = transactions.get(position).map(|transaction| transaction.trace).unwrap_or_default();
+            self.receipts.push((Receipt { id, height, index, failure, failed_action, trace }, position));
+        }
+        Ok(())
+    }
 }
 
 /// Decodes the transactions into execution steps, and announces the accounts and entries that they touch.
@@ -250,9 +306,10 @@ fn plan(
                 StepAction::Atomic(sender, actions)
             }
         };
-        let (nonce, fee, expiry_height) = (terms.nonce, terms.fee, terms.expiry_height);
+        let Terms { nonce, fee, expiry_height, .. } = terms;
         steps.push(Step { sender: slot, nonce, fee, expiry_height, action, envelope });
     }
+
     entries.prefetch(&mentions.into_keys())?;
     Ok(steps)
 }

@@ -5,7 +5,7 @@ use bizra_proto::capacity::Capacity;
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
 use bizra_simplex::types::Digest;
-use bizra_transaction::{Address, AssetId, Operation};
+use bizra_transaction::{Address, AssetId, Equivocation, Operation};
 
 use crate::failure::Failure;
 use crate::validator::{CutOff, Member, Registry, Report, SideEffects, StakeTotals};
@@ -112,19 +112,18 @@ pub enum Effect {
 /// Derives the effects of an applied operation from its notes and from the totals before and after it.
 pub(super) fn of_operation(
     operation: &Operation,
-    (before, after): (StakeTotals, StakeTotals),
+    before: StakeTotals,
+    after: StakeTotals,
     notes: SideEffects,
     registry: &Registry,
 ) -> Vec<Effect> {
-    let paid_out = |amount: u64| (amount > 0).then_some(Effect::StakePaidOut { amount });
     let effect = match operation {
         Operation::ReserveStake { amount } => {
             paid_out(before.staked.saturating_add(*amount).saturating_sub(after.staked))
         }
         Operation::ReleaseStake { .. } => paid_out(before.staked.saturating_sub(after.staked)),
         Operation::ReportEquivocation(evidence) => {
-            let mut members = registry.set(evidence.first.0.epoch.0).into_iter().flat_map(|set| &set.members);
-            members.find(|member| member.consensus_key == evidence.public_key).map(|member| Effect::ValidatorJailed {
+            signer_of(evidence, registry).map(|member| Effect::ValidatorJailed {
                 owner: member.owner,
                 consensus_key: evidence.public_key,
                 slashed: after.slashed.saturating_sub(before.slashed),
@@ -138,8 +137,20 @@ pub(super) fn of_operation(
         | Operation::RotateConsensusKey(_)
         | Operation::UpdateParameters(_) => None,
     };
+
     let matures = notes.matures.map(|epoch| Effect::StakeMatures { epoch });
     matures.into_iter().chain(effect).collect()
+}
+
+fn paid_out(amount: u64) -> Option<Effect> {
+    (amount > 0).then_some(Effect::StakePaidOut { amount })
+}
+
+/// Returns the member that signed both votes.
+fn signer_of<'r>(evidence: &Equivocation, registry: &'r Registry) -> Option<&'r Member> {
+    let (vote, _) = &evidence.first;
+    let set = registry.set(vote.epoch.0)?;
+    set.members.iter().find(|member| member.consensus_key == evidence.public_key)
 }
 
 /// Returns the effect of an equivocation report in a block.
@@ -151,17 +162,38 @@ pub(super) fn of_report(report: Report) -> Effect {
     }
 }
 
+/// The chain-wide values that a cut-off may change by the owners' votes.
+#[derive(Clone, Copy)]
+pub(super) struct VotedValues {
+    parameters: Parameters,
+    policy: Policy,
+    capacity: Capacity,
+}
+
+impl VotedValues {
+    /// Returns the values in force.
+    pub(super) fn of(registry: &Registry) -> Self {
+        Self { parameters: *registry.parameters(), policy: registry.policy(), capacity: registry.capacity() }
+    }
+}
+
 /// Returns the effects of the cut-off at `height`. `before` holds the values in force before the cut-off.
 pub(super) fn of_cutoff(
-    before: (Parameters, Policy, Capacity),
+    before: VotedValues,
     registry: &Registry,
     height: u64,
     CutOff { waiting, limits, failed_probation }: CutOff,
 ) -> impl Iterator<Item = Effect> {
-    let (parameters, policy, capacity) = (*registry.parameters(), registry.policy(), registry.capacity());
-    ((parameters != before.0).then_some(Effect::ParametersUpdated(parameters)).into_iter())
-        .chain((policy != before.1).then_some(Effect::PolicyUpdated(policy)))
-        .chain((capacity != before.2).then_some(Effect::CapacityUpdated(capacity)))
+    let VotedValues { parameters, policy, capacity } = VotedValues::of(registry);
+    let updates = [
+        (parameters != before.parameters).then_some(Effect::ParametersUpdated(parameters)),
+        (policy != before.policy).then_some(Effect::PolicyUpdated(policy)),
+        (capacity != before.capacity).then_some(Effect::CapacityUpdated(capacity)),
+    ];
+
+    updates
+        .into_iter()
+        .flatten()
         .chain(limits.into_iter().map(|(owner, power_max)| Effect::PowerLimitUpdated { owner, power_max }))
         .chain(failed_probation.into_iter().map(|owner| Effect::ProbationFailed { owner }))
         .chain(of_set(registry, height, waiting))

@@ -175,13 +175,16 @@ pub fn apply<E: Entries>(
     if let Some(verdict) = check_inclusion(step, height, accounts, context)? {
         return Ok(verdict);
     }
+
     let mut sender = accounts.get(step.sender);
     sender.balance = sender.balance.checked_sub(step.fee).ok_or_else(supply_exceeded)?;
     sender.nonce = sender.nonce.checked_add(1).ok_or_else(supply_exceeded)?;
+
     let verdict = perform_action(step, sender, accounts, context)?.map_or(Verdict::Applied, Verdict::Failed);
     if verdict == Verdict::Failed(Failure::BlockBusy) && context.turn.rules.shares_proof_checks {
         return Ok(Verdict::Skipped(Skip::Busy));
     }
+
     if verdict != Verdict::Applied {
         if !context.turn.rules.charges_failures {
             return Ok(verdict);
@@ -189,8 +192,10 @@ pub fn apply<E: Entries>(
         if planted(Bug::FeeWithoutNonce) {
             sender.nonce = step.nonce;
         }
+        // A failed action has written nothing, but the sender still loses the nonce and the fee.
         accounts.set(step.sender, sender);
     }
+
     *context.fees = context.fees.checked_add(step.fee).ok_or_else(supply_exceeded)?;
     Ok(verdict)
 }
@@ -202,28 +207,39 @@ fn check_inclusion<E: Entries>(
     accounts: &BlockAccounts,
     context: &ExecutionContext<'_, E>,
 ) -> Result<Option<Verdict>, StorageError> {
+    let turn = &context.turn;
+    let charges_failures = turn.rules.charges_failures;
     let sender = accounts.get(step.sender);
-    if context.turn.rules.charges_failures && step.is_used(accounts) {
-        return Ok(Some(Verdict::Skipped(Skip::Used)));
+    let skip = |reason| Some(Verdict::Skipped(reason));
+    // Versions 1 and 2 write a receipt where later versions skip the transaction.
+    let skip_or_fail = |reason, failure| if charges_failures { skip(reason) } else { Some(Verdict::Failed(failure)) };
+
+    if charges_failures && step.is_used(accounts) {
+        return Ok(skip(Skip::Used));
     }
-    let (skip, failure) = if height > step.expiry_height {
-        (Skip::Expired, Failure::Expired)
-    } else if !context.turn.rules.charges_failures && step.expiry_height - height > RECEIPT_BLOCKS {
+    if height > step.expiry_height {
+        return Ok(skip_or_fail(Skip::Expired, Failure::Expired));
+    }
+    if !charges_failures && step.expiry_height - height > RECEIPT_BLOCKS {
         return Ok(Some(Verdict::Failed(Failure::ExpiryTooFar)));
-    } else if step.nonce != sender.nonce {
-        (Skip::Early, Failure::BadNonce)
-    } else if !is_signed_by_sender(step, accounts, &context.turn)? {
-        return Ok(Some(Verdict::Skipped(Skip::Unauthorized)));
-    } else if step.fee > sender.balance {
-        (Skip::Unpaid, Failure::InsufficientBalance)
-    } else if context.turn.rules.charges_failures && !may_send(accounts.address(step.sender), &sender, &context.turn)? {
-        return Ok(Some(Verdict::Skipped(Skip::UnknownSender)));
-    } else if step.fee < context.registry.policy().minimum_fee && !is_exempt(step, context.registry) {
-        return Ok(Some(Verdict::Skipped(Skip::FeeTooLow)));
-    } else {
-        return Ok(None);
-    };
-    Ok(Some(if context.turn.rules.charges_failures { Verdict::Skipped(skip) } else { Verdict::Failed(failure) }))
+    }
+    if step.nonce != sender.nonce {
+        return Ok(skip_or_fail(Skip::Early, Failure::BadNonce));
+    }
+
+    if !is_signed_by_sender(step, accounts, turn)? {
+        return Ok(skip(Skip::Unauthorized));
+    }
+    if step.fee > sender.balance {
+        return Ok(skip_or_fail(Skip::Unpaid, Failure::InsufficientBalance));
+    }
+    if charges_failures && !may_send(accounts.address(step.sender), &sender, turn)? {
+        return Ok(skip(Skip::UnknownSender));
+    }
+    if step.fee < context.registry.policy().minimum_fee && !is_exempt(step, context.registry) {
+        return Ok(skip(Skip::FeeTooLow));
+    }
+    Ok(None)
 }
 
 /// True if the sender's keys have signed the transaction for this chain.
@@ -233,10 +249,16 @@ fn is_signed_by_sender<E: Entries>(
     turn: &OperationContext<'_, E>,
 ) -> Result<bool, StorageError> {
     let Some(address) = accounts.address(step.sender) else { return Ok(false) };
+
     let has_format_2 = turn.rules.has_format_2 || planted(Bug::Format2BeforeEpoch);
-    let is_for_chain = |envelope: &Envelope| has_format_2 && envelope.genesis_hash == (turn.domain)(Epoch(0));
-    Ok(step.envelope.as_ref().is_none_or(is_for_chain)
-        && is_authorized((address, accounts.get(step.sender)), step.signers(&address), |key| turn.entries.get(key))?)
+    if let Some(envelope) = &step.envelope {
+        let is_for_chain = has_format_2 && envelope.genesis_hash == (turn.domain)(Epoch(0));
+        if !is_for_chain {
+            return Ok(false);
+        }
+    }
+
+    is_authorized((address, accounts.get(step.sender)), step.signers(&address), |key| turn.entries.get(key))
 }
 
 /// True if the minimum fee does not apply. Owners may have no balance, and must always be able to repair the set and to
@@ -255,13 +277,14 @@ fn may_send<E: Entries>(
     account: &Account,
     turn: &OperationContext<'_, E>,
 ) -> Result<bool, StorageError> {
-    let is_open = turn.rules.skips_small_order && address.is_some_and(|address| address.is_small_order());
-    if is_open && !planted(Bug::SmallOrderSpends) {
+    let anybody_can_sign = turn.rules.skips_small_order && address.is_some_and(|address| address.is_small_order());
+    if anybody_can_sign && !planted(Bug::SmallOrderSpends) {
         return Ok(false);
     }
     if *account != Account::default() {
         return Ok(true);
     }
+
     let Some(address) = address else { return Ok(false) };
     for domain in [Domain::Stake, Domain::Validator] {
         if turn.entries.get(&EntryKey::of(domain, address))?.is_some() {
@@ -281,56 +304,74 @@ fn perform_action<E: Entries>(
     let ExecutionContext { money, registry, turn, .. } = context;
     let result = match &step.action {
         StepAction::Transfer { recipient, amount } => {
-            let Some(remaining) = sender.balance.checked_sub(*amount) else {
-                return Ok(Some(Failure::InsufficientBalance));
-            };
-            let empties = remaining == 0 && *amount > 0 && *recipient != step.sender;
-            if empties && step.fee == 0 && turn.rules.charges_emptying {
-                return Ok(Some(Failure::FeeRequired));
-            }
-            sender.balance = remaining;
-            if *amount > 0
-                && accounts.get(*recipient) == Account::default()
-                && let Err(error) = open_account([step.sender, *recipient], &mut sender.balance, accounts, context)
-            {
-                return error.into_failure().map(Some);
-            }
-            accounts.set(step.sender, sender);
-            // Read after the sender was written: they may be the same account.
-            let mut paid = accounts.get(*recipient);
-            paid.balance = paid.balance.checked_add(*amount).ok_or_else(supply_exceeded)?;
-            accounts.set(*recipient, paid);
-            return Ok(None);
+            return transfer(step, sender, *recipient, *amount, accounts, context);
         }
         StepAction::Operation(owner, operation) => {
             registry.execute(operation, *owner, &mut sender.balance, money, turn)
         }
-        StepAction::Ballot(owner, vote) => registry.vote(vote.0, vote.1, *owner, turn.entries),
+        StepAction::Ballot(owner, vote) => {
+            let (ballot, capacity) = **vote;
+            registry.vote(ballot, capacity, *owner, turn.entries)
+        }
         StepAction::Atomic(address, actions) => {
-            return atomic::perform(step, actions, (*address, sender), accounts, context);
+            return atomic::perform(step, actions, *address, sender, accounts, context);
         }
     };
     if let Err(error) = result {
         return error.into_failure().map(Some);
     }
+
     accounts.set(step.sender, sender);
+    Ok(None)
+}
+
+/// Moves funds to a recipient. `sender` already reflects the nonce and the fee. A failure changes nothing.
+fn transfer<E: Entries>(
+    step: &Step,
+    mut sender: Account,
+    recipient: Slot,
+    amount: u64,
+    accounts: &mut BlockAccounts,
+    context: &mut ExecutionContext<'_, E>,
+) -> Result<Option<Failure>, StorageError> {
+    let Some(remaining) = sender.balance.checked_sub(amount) else {
+        return Ok(Some(Failure::InsufficientBalance));
+    };
+    let empties_sender = remaining == 0 && amount > 0 && recipient != step.sender;
+    if empties_sender && step.fee == 0 && context.turn.rules.charges_emptying {
+        return Ok(Some(Failure::FeeRequired));
+    }
+    sender.balance = remaining;
+
+    let opens_account = amount > 0 && accounts.get(recipient) == Account::default();
+    if opens_account && let Err(error) = open_account(step.sender, recipient, &mut sender.balance, accounts, context) {
+        return error.into_failure().map(Some);
+    }
+    accounts.set(step.sender, sender);
+
+    // Read after the sender was written: they may be the same account.
+    let mut paid = accounts.get(recipient);
+    paid.balance = paid.balance.checked_add(amount).ok_or_else(supply_exceeded)?;
+    accounts.set(recipient, paid);
     Ok(None)
 }
 
 /// Finds room for the account of a transfer's recipient, and charges the sender's balance. A failure changes nothing.
 fn open_account<E: Entries>(
-    parties: [Slot; 2],
+    sender: Slot,
+    recipient: Slot,
     balance: &mut u64,
     accounts: &BlockAccounts,
     context: &mut ExecutionContext<'_, E>,
 ) -> Result<(), OperationError> {
-    let parties = parties.map(|slot| accounts.address(slot));
-    let (Some(count), [Some(sender), Some(recipient)]) = (context.account_count(accounts), parties) else {
-        return Ok(());
-    };
+    let Some(count) = context.account_count(accounts) else { return Ok(()) };
+    let Some(sender) = accounts.address(sender) else { return Ok(()) };
+    let Some(recipient) = accounts.address(recipient) else { return Ok(()) };
+
     let growth =
         Growth { sender, purpose: Purpose::Account(recipient), units: 1, count_after: count.saturating_add(1) };
     let reserve = growth.admit(context.registry, context.turn.rules, |key| context.turn.entries.get(key))?;
+
     let charge = context.registry.capacity().account_charge();
     *balance = balance.checked_sub(charge).ok_or(Failure::EntryChargeUnpaid)?;
     if let Some((key, used)) = reserve {

@@ -28,11 +28,14 @@ fn node(left: &Digest, right: &Digest) -> Digest {
 
 /// Computes the next level toward the root.
 fn parents(level: &[Digest]) -> Vec<Digest> {
-    let join = |pair: &[Digest]| match pair {
+    level.chunks(2).map(parent).collect()
+}
+
+fn parent(children: &[Digest]) -> Digest {
+    match children {
         [left, right] => node(left, right),
         lone => lone.first().copied().unwrap_or_default(),
-    };
-    level.chunks(2).map(join).collect()
+    }
 }
 
 /// Root over leaf hashes.
@@ -48,23 +51,29 @@ pub fn root(leaves: &[Digest]) -> Digest {
 }
 
 /// The siblings from a leaf up to the root; `None` if there is no such leaf.
-pub fn path(leaves: &[Digest], index: usize) -> Option<Vec<Digest>> {
+pub fn path(leaves: &[Digest], mut index: usize) -> Option<Vec<Digest>> {
     leaves.get(index)?;
-    let (mut level, mut index, mut path) = (leaves.to_vec(), index, Vec::new());
+
+    let mut level = leaves.to_vec();
+    let mut path = Vec::new();
     while level.len() > 1 {
-        path.extend(level.get(index ^ 1));
-        (level, index) = (parents(&level), index / 2);
+        let sibling = index ^ 1;
+        path.extend(level.get(sibling));
+        level = parents(&level);
+        index /= 2;
     }
     Some(path)
 }
 
 /// Computes the root that a path leads to from leaf `index` of `count`. Returns `None` if the path has the wrong length
 /// for such a tree. Never panics.
-pub fn climb(leaf: Digest, index: u64, count: u64, path: &[Digest]) -> Option<Digest> {
+pub fn climb(leaf: Digest, mut index: u64, count: u64, path: &[Digest]) -> Option<Digest> {
     if index >= count {
         return None;
     }
-    let (mut hash, mut index, mut last) = (leaf, index, count - 1);
+
+    let mut hash = leaf;
+    let mut last = count - 1;
     let mut siblings = path.iter();
     while last > 0 {
         if index % 2 == 1 {
@@ -72,7 +81,8 @@ pub fn climb(leaf: Digest, index: u64, count: u64, path: &[Digest]) -> Option<Di
         } else if index < last {
             hash = node(&hash, siblings.next()?);
         }
-        (index, last) = (index / 2, last / 2);
+        index /= 2;
+        last /= 2;
     }
     siblings.next().is_none().then_some(hash)
 }

@@ -11,6 +11,8 @@ use bizra_transaction::{FORMAT_2_MAX_BYTES, TRANSACTION_MIN_BYTES};
 const PAYLOAD_VERSION: u8 = 1;
 const HEADER_BYTES: usize = 5;
 const ENTRY_HEADER_BYTES: usize = 20;
+/// The number of transactions for which a builder reserves room at first.
+const RESERVED_ENTRIES: usize = 64;
 /// Maximum number of transactions in a payload: the largest payload, filled with the shortest transactions.
 pub const PAYLOAD_TRANSACTIONS_MAX: usize =
     (BATCH_PAYLOAD_MAX_BYTES - HEADER_BYTES) / (ENTRY_HEADER_BYTES + TRANSACTION_MIN_BYTES);
@@ -62,6 +64,7 @@ impl<'a> Payload<'a> {
         if bytes.len() > BATCH_PAYLOAD_MAX_BYTES {
             return Err(LayoutError::TooLarge(bytes.len()));
         }
+
         let (&[version], rest) = bytes.split_first_chunk().ok_or(LayoutError::Truncated)?;
         if version != PAYLOAD_VERSION {
             return Err(LayoutError::UnknownVersion(version));
@@ -71,6 +74,7 @@ impl<'a> Payload<'a> {
         if count == 0 {
             return Err(LayoutError::Empty);
         }
+
         let mut rest = entries;
         for index in 0..count {
             let (_, length, tail) = split_entry(rest).ok_or(LayoutError::Truncated)?;
@@ -89,12 +93,14 @@ impl<'a> Payload<'a> {
 
     /// The transactions, in order.
     pub fn entries(&self) -> impl Iterator<Item = Entry<'a>> {
-        let (mut rest, mut offset) = (self.entries, HEADER_BYTES);
+        let mut rest = self.entries;
+        let mut offset = HEADER_BYTES;
         std::iter::from_fn(move || {
             let (trace, length, tail) = split_entry(rest)?;
             let (transaction, tail) = tail.split_at_checked(length)?;
             let start = offset + ENTRY_HEADER_BYTES;
-            (rest, offset) = (tail, start + length);
+            rest = tail;
+            offset = start + length;
             Some(Entry { trace, offset: start as u32, transaction })
         })
     }
@@ -133,8 +139,9 @@ impl PayloadBuilder {
     pub fn push(&mut self, trace: TraceId, transaction: &[u8]) {
         debug_assert!(self.fits(transaction.len()), "the caller must check `fits` before `push`");
         if self.count == 0 {
-            self.buffer.reserve(HEADER_BYTES + 64 * (ENTRY_HEADER_BYTES + transaction.len()));
+            self.buffer.reserve(HEADER_BYTES + RESERVED_ENTRIES * (ENTRY_HEADER_BYTES + transaction.len()));
             self.buffer.put_u8(PAYLOAD_VERSION);
+            // `finish` fills in the count.
             self.buffer.put_u32(0);
         }
         self.buffer.put_slice(&trace.0);

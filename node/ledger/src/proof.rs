@@ -62,11 +62,12 @@ impl InclusionProof {
     /// Checks the proof against `receipts`, the receipts root that a header names for [`Self::checkpoint`]. Returns
     /// the outcome it proves: `None` if the transaction was applied.
     pub fn verify(&self, receipts: Digest) -> Result<Option<Failure>, ProofError> {
-        let malformed = |what| move || ProofError::Malformed(what);
-        let id = decode_hex(&self.transaction_id).map(TransactionId).ok_or_else(malformed("transactionId"))?;
+        use ProofError::Malformed;
+
+        let id = decode_hex(&self.transaction_id).map(TransactionId).ok_or(Malformed("transactionId"))?;
         let failure = match self.outcome {
             0 => None,
-            code => Some(Failure::from_number(code).ok_or_else(malformed("outcome"))?),
+            code => Some(Failure::from_number(code).ok_or(Malformed("outcome"))?),
         };
         let receipt = Receipt {
             id,
@@ -76,20 +77,28 @@ impl InclusionProof {
             failed_action: None,
             trace: TraceId::default(),
         };
-        let climb =
-            |leaf, path: &[String]| merkle::climb(leaf, self.index.into(), self.transactions.into(), &digests(path)?);
-        let transactions_root =
-            climb(merkle::leaf(&id.0), &self.transaction_path).ok_or_else(malformed("transactionPath"))?;
-        let receipts_root =
-            climb(merkle::leaf(&receipt.encode()), &self.receipt_path).ok_or_else(malformed("receiptPath"))?;
+
+        // From the transaction to the two roots of its block.
+        let id_leaf = merkle::leaf(&id.0);
+        let transactions_root = self.block_root(id_leaf, &self.transaction_path).ok_or(Malformed("transactionPath"))?;
+        let receipt_leaf = merkle::leaf(&receipt.encode());
+        let receipts_root = self.block_root(receipt_leaf, &self.receipt_path).ok_or(Malformed("receiptPath"))?;
+
+        // From the block to the root of its checkpoint.
         if self.height == 0 || checkpoint_of(self.height) != self.checkpoint {
-            return Err(ProofError::Malformed("checkpoint"));
+            return Err(Malformed("checkpoint"));
         }
         let block = BlockSummary::leaf(self.height, transactions_root, receipts_root);
         let position = (self.height - 1) % CHECKPOINT_INTERVAL;
-        let path = digests(&self.block_path).ok_or_else(malformed("blockPath"))?;
-        let found = merkle::climb(block, position, CHECKPOINT_INTERVAL, &path).ok_or_else(malformed("blockPath"))?;
+        let path = digests(&self.block_path).ok_or(Malformed("blockPath"))?;
+        let found = merkle::climb(block, position, CHECKPOINT_INTERVAL, &path).ok_or(Malformed("blockPath"))?;
+
         if found == receipts { Ok(failure) } else { Err(ProofError::AnotherRoot { found, wanted: receipts }) }
+    }
+
+    /// Returns the root to which a path leads from the transaction's position in its block.
+    fn block_root(&self, leaf: Digest, path: &[String]) -> Option<Digest> {
+        merkle::climb(leaf, self.index.into(), self.transactions.into(), &digests(path)?)
     }
 }
 

@@ -170,12 +170,14 @@ pub fn decide(responses: &[Response], situation: Situation) -> Step {
         Applied, Expired, ExpiryTooFar, Failed, FeeTooLow, Gap, NonceUsed, Pending, Pruned, Refused, Unauthorized,
         Unsent, WrongChain,
     };
+
     let Situation { is_first, is_cancellation, has_fixed_fee, can_sign } = situation;
     let find = |wanted| responses.iter().rposition(|response| *response == wanted);
     let are_all = |allowed: &[Response]| responses.iter().all(|response| allowed.contains(response));
     if let Some(version) = find(Applied) {
         return Step::Finalized(version);
     }
+
     match responses.last().copied().unwrap_or(Unsent) {
         NonceUsed if planted(Bug::EarlierVersionIgnored) => Step::Superseded,
         Failed | NonceUsed | Pruned => match find(Failed) {

@@ -40,13 +40,16 @@ pub fn encode_checkpoint(checkpoint: &Checkpoint) -> Vec<u8> {
 
 /// Reads the stored form of the checkpoint at a height.
 pub fn decode_checkpoint(height: u64, bytes: &[u8]) -> Result<Checkpoint, StorageError> {
-    let mut fields = Fields(bytes);
-    let mut read = || {
-        fields.version(VERSION)?;
-        let (state, receipts) = (Digest(fields.take()?), Digest(fields.take()?));
-        fields.end().map(|()| Checkpoint { height: Height(height), state, receipts })
-    };
-    read().ok_or_else(|| StorageError::Corrupt("a stored checkpoint cannot be decoded".to_owned()))
+    read_checkpoint(height, Fields(bytes))
+        .ok_or_else(|| StorageError::Corrupt("a stored checkpoint cannot be decoded".to_owned()))
+}
+
+fn read_checkpoint(height: u64, mut fields: Fields<'_>) -> Option<Checkpoint> {
+    fields.version(VERSION)?;
+    let state = Digest(fields.take()?);
+    let receipts = Digest(fields.take()?);
+    fields.end()?;
+    Some(Checkpoint { height: Height(height), state, receipts })
 }
 
 impl BlockSummary {
@@ -75,17 +78,17 @@ impl BlockSummary {
 
     /// Reads the stored form.
     pub fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
-        let mut fields = Fields(bytes);
-        let mut read = || {
-            fields.version(VERSION)?;
-            let summary = Self {
-                hash: Digest(fields.take()?),
-                transactions: fields.u32()?,
-                transactions_root: Digest(fields.take()?),
-                receipts_root: Digest(fields.take()?),
-            };
-            fields.end().map(|()| summary)
-        };
-        read().ok_or_else(|| StorageError::Corrupt("a stored block summary cannot be decoded".to_owned()))
+        Self::read(Fields(bytes))
+            .ok_or_else(|| StorageError::Corrupt("a stored block summary cannot be decoded".to_owned()))
+    }
+
+    fn read(mut fields: Fields<'_>) -> Option<Self> {
+        fields.version(VERSION)?;
+        let hash = Digest(fields.take()?);
+        let transactions = fields.u32()?;
+        let transactions_root = Digest(fields.take()?);
+        let receipts_root = Digest(fields.take()?);
+        fields.end()?;
+        Some(Self { hash, transactions, transactions_root, receipts_root })
     }
 }

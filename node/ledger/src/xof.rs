@@ -45,6 +45,7 @@ fn fill_with<S: Simd>(simd: S, input: &[u8; BLOCK_LEN], output: &mut [u8; LATTIC
             messages[round][word] = messages[round - 1][from];
         }
     }
+
     let mut counters = u32x8::from_slice(simd, &[0, 1, 2, 3, 4, 5, 6, 7]);
     for blocks in output.as_chunks_mut::<{ WIDTH * BLOCK_LEN }>().0 {
         let words = transpose(compress(simd, &messages, counters));
@@ -66,6 +67,7 @@ fn compress<S: Simd>(simd: S, messages: &[[u32; 16]; ROUNDS], counters: u32x8<S>
     state[13] = u32x8::splat(simd, 0);
     state[14] = u32x8::splat(simd, BLOCK_LEN as u32);
     state[15] = u32x8::splat(simd, FLAGS);
+
     for message in messages {
         mix(&mut state, [0, 4, 8, 12], message[0], message[1]);
         mix(&mut state, [1, 5, 9, 13], message[2], message[3]);
@@ -76,6 +78,7 @@ fn compress<S: Simd>(simd: S, messages: &[[u32; 16]; ROUNDS], counters: u32x8<S>
         mix(&mut state, [2, 7, 8, 13], message[12], message[13]);
         mix(&mut state, [3, 4, 9, 14], message[14], message[15]);
     }
+
     for word in 0..8 {
         state[word] ^= state[word + 8];
         state[word + 8] ^= IV[word];

@@ -18,11 +18,14 @@ impl<E: Entries> Stage<'_, '_, E> {
         if amount == 0 || party == recipient {
             return Ok(());
         }
+
         // An emptied account with a nonce or keys stays in the state, so each one takes a unit of the fee.
-        if payer.balance == 0 && payer != Account::default() {
+        let leaves_empty_account = payer.balance == 0 && payer != Account::default();
+        if leaves_empty_account {
             self.spare_fee = self.spare_fee.checked_sub(1).ok_or(Failure::FeeRequired)?;
         }
         self.set_account(party, payer);
+
         let mut paid = self.open_account(recipient, Purpose::Account(recipient))?;
         paid.balance = paid.balance.checked_add(amount).ok_or_else(supply_exceeded)?;
         self.set_account(recipient, paid);
@@ -37,10 +40,13 @@ impl<E: Entries> Stage<'_, '_, E> {
     ) -> Result<(), OperationError> {
         let entry = EntryKey::of(Domain::Keys, party);
         let current = decode_keys(party, self.record(&entry)?)?;
+
         // A mistyped key could otherwise lock the account permanently.
         let is_proven = |key: &Address| current.keys().contains(key) || signers.contains(key);
         require(keys.keys().iter().all(is_proven), Failure::NewKeyUnsigned)?;
-        let (account, added) = (self.account(party), keys.keys().len().saturating_sub(current.keys().len()));
+
+        let account = self.account(party);
+        let added = keys.keys().len().saturating_sub(current.keys().len());
         if account.has_keys {
             self.lengthen_keys(party, added)?;
         } else {
@@ -50,6 +56,7 @@ impl<E: Entries> Stage<'_, '_, E> {
             let account = self.open_account(party, purpose)?;
             self.set_account(party, Account { has_keys: true, ..account });
         }
+
         self.set_record(entry, keys.encode());
         Ok(())
     }

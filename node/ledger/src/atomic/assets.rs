@@ -18,9 +18,11 @@ impl<E: Entries> Stage<'_, '_, E> {
     pub(super) fn create_asset(&mut self, issuer: Address, definition: &AssetDefinition) -> Outcome {
         require(self.may_issue(issuer), Failure::RoleRequired)?;
         self.charge(RECORD_UNITS, Purpose::Ordinary)?;
+
         let counter = EntryKey::single(Domain::AssetCount);
         let number = Asset::decode_count(self.record(&counter)?)?.checked_add(1).ok_or(Failure::AccountLimitReached)?;
         self.set_record(counter, number.to_be_bytes().to_vec());
+
         self.set_asset_entry(AssetId(number), &Asset { issuer, definition: *definition, supply: 0, paused: false });
         self.effects.push(Effect::AssetCreated { asset: AssetId(number) });
         Ok(())
@@ -36,6 +38,7 @@ impl<E: Entries> Stage<'_, '_, E> {
     pub(super) fn mint(&mut self, id: AssetId, party: Address, recipient: Address, amount: u64) -> Outcome {
         let mut asset = self.managed(id, party, |roles| roles.minter)?;
         require(!asset.paused, Failure::AssetPaused)?;
+
         let supply = asset.supply.checked_add(amount).filter(|supply| *supply <= asset.definition.cap);
         asset.supply = supply.ok_or(Failure::CapExceeded)?;
         self.set_asset_entry(id, &asset);
@@ -93,6 +96,7 @@ impl<E: Entries> Stage<'_, '_, E> {
     ) -> Outcome {
         let mut asset = self.managed(id, party, |roles| roles.administrator)?;
         require(paused.is_none() || asset.definition.powers.pause, Failure::PowerDisabled)?;
+
         let roles = &mut asset.definition.roles;
         roles.administrator = new.administrator.unwrap_or(roles.administrator);
         roles.minter = new.minter.unwrap_or(roles.minter);
@@ -105,12 +109,14 @@ impl<E: Entries> Stage<'_, '_, E> {
     /// Returns an asset in which the party holds a role.
     fn managed(&mut self, id: AssetId, party: Address, role: fn(&Roles) -> Address) -> Result<Asset, OperationError> {
         let asset = self.asset(id)?;
-        require(role(&asset.definition.roles) == party, Failure::RoleRequired).map(|()| asset)
+        require(role(&asset.definition.roles) == party, Failure::RoleRequired)?;
+        Ok(asset)
     }
 
     fn debit(&mut self, id: AssetId, powers: Powers, holder: Address, amount: u64) -> Outcome {
         self.update_holding(id, holder, |holding| {
-            check_usable(holding, powers).and_then(|()| withdraw(holding, amount))
+            check_usable(holding, powers)?;
+            withdraw(holding, amount)
         })
     }
 

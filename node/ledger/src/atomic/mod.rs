@@ -60,16 +60,18 @@ pub(crate) fn mention(actions: &[PartyAction], accounts: &mut BlockAccounts, ent
     }
 }
 
-/// Performs all actions or none, and adds their effects to the context. `sender` already reflects the nonce and the fee.
+/// Performs all actions or none, and adds their effects to the context. `sender_account` already reflects the nonce and
+/// the fee.
 pub(crate) fn perform<E: Entries>(
     step: &Step,
     actions: &[PartyAction],
-    sender: (Address, Account),
+    sender: Address,
+    sender_account: Account,
     accounts: &mut BlockAccounts,
     context: &mut ExecutionContext<'_, E>,
 ) -> Result<Option<Failure>, StorageError> {
-    let signers = step.signers(&sender.0);
-    let mut stage = Stage::new(sender, step.fee, accounts, context);
+    let signers = step.signers(&sender);
+    let mut stage = Stage::new(sender, sender_account, step.fee, accounts, context);
     for (index, action) in (0..).zip(actions) {
         match perform_one(&mut stage, action, signers) {
             Ok(()) => {}
@@ -83,7 +85,9 @@ pub(crate) fn perform<E: Entries>(
             }
         }
     }
-    stage.commit().map(|()| None)
+
+    stage.commit()?;
+    Ok(None)
 }
 
 fn perform_one<E: Entries>(
@@ -94,8 +98,10 @@ fn perform_one<E: Entries>(
     // The keys from before the transaction decide, even if an earlier action has replaced them.
     if party != stage.sender {
         let (account, entries) = stage.before(party);
-        require(is_authorized((party, account), signers, |key| entries.get(key))?, Failure::PartyUnauthorized)?;
+        let has_signed = is_authorized((party, account), signers, |key| entries.get(key))?;
+        require(has_signed, Failure::PartyUnauthorized)?;
     }
+
     match *instruction {
         Instruction::Pay { asset: AssetId::COIN, recipient, amount } => stage.pay_coin(party, recipient, amount),
         Instruction::Pay { asset, recipient, amount } => stage.pay(asset, party, recipient, amount),

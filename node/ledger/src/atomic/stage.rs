@@ -56,18 +56,19 @@ pub(super) struct Stage<'s, 'c, E> {
 
 impl<'s, 'c, E: Entries> Stage<'s, 'c, E> {
     pub(super) fn new(
-        sender: (Address, Account),
+        sender: Address,
+        sender_account: Account,
         fee: u64,
         block: &'s mut BlockAccounts,
         context: &'s mut ExecutionContext<'c, E>,
     ) -> Self {
         Self {
-            sender: sender.0,
+            sender,
             spare_fee: fee,
             effects: Vec::new(),
             block,
             context,
-            accounts: Changes(vec![sender]),
+            accounts: Changes(vec![(sender, sender_account)]),
             holdings: Changes(Vec::new()),
             records: Changes(Vec::new()),
             asset: None,
@@ -112,7 +113,10 @@ impl<'s, 'c, E: Entries> Stage<'s, 'c, E> {
 
     /// Reads an entry other than a holding.
     pub(super) fn record(&self, key: &EntryKey) -> Result<Option<Vec<u8>>, StorageError> {
-        self.records.get(key).map_or_else(|| self.context.turn.entries.get(key), |value| Ok(Some(value.clone())))
+        match self.records.get(key) {
+            Some(changed) => Ok(Some(changed.clone())),
+            None => self.context.turn.entries.get(key),
+        }
     }
 
     pub(super) fn set_record(&mut self, key: EntryKey, value: Vec<u8>) {
@@ -123,7 +127,9 @@ impl<'s, 'c, E: Entries> Stage<'s, 'c, E> {
         if let Some((_, asset)) = self.asset.filter(|(last, _)| *last == id) {
             return Ok(asset);
         }
-        let asset = Asset::decode(&self.record(&Asset::key(id))?.ok_or(Failure::UnknownAsset)?)?;
+
+        let stored = self.record(&Asset::key(id))?.ok_or(Failure::UnknownAsset)?;
+        let asset = Asset::decode(&stored)?;
         self.asset = Some((id, asset));
         Ok(asset)
     }
@@ -144,17 +150,22 @@ impl<'s, 'c, E: Entries> Stage<'s, 'c, E> {
             (key, Some(holding))
         } else {
             let key = Holding::key(asset, holder);
-            (key, self.context.turn.entries.get(&key)?.as_deref().map(Holding::decode).transpose()?)
+            let bytes = self.context.turn.entries.get(&key)?;
+            (key, bytes.as_deref().map(Holding::decode).transpose()?)
         };
+
         let before = stored.unwrap_or(Holding::empty(asset));
         let mut holding = before;
         change(&mut holding)?;
-        if holding != before {
-            if stored.is_none() {
-                self.charge(HOLDING_UNITS, if holding.frozen { Purpose::Freeze } else { Purpose::Ordinary })?;
-            }
-            self.holdings.set((asset, holder), (key, holding));
+        if holding == before {
+            return Ok(());
         }
+
+        if stored.is_none() {
+            let purpose = if holding.frozen { Purpose::Freeze } else { Purpose::Ordinary };
+            self.charge(HOLDING_UNITS, purpose)?;
+        }
+        self.holdings.set((asset, holder), (key, holding));
         Ok(())
     }
 
@@ -188,9 +199,8 @@ impl<'s, 'c, E: Entries> Stage<'s, 'c, E> {
         let count = self.context.account_count(self.block).unwrap_or_default();
         let count_after = count.saturating_add(self.new_accounts + self.new_units);
         let growth = Growth { sender: self.sender, purpose, units, count_after };
-        if let Some((key, used)) =
-            growth.admit(self.context.registry, self.context.turn.rules, |key| self.record(key))?
-        {
+        let reserve = growth.admit(self.context.registry, self.context.turn.rules, |key| self.record(key))?;
+        if let Some((key, used)) = reserve {
             self.set_record(key, used);
         }
         Ok(())
@@ -202,10 +212,12 @@ impl<'s, 'c, E: Entries> Stage<'s, 'c, E> {
         for (address, account) in self.accounts.0 {
             block.set(block.slot(&address), account);
         }
+
         let holdings = self.holdings.0.into_iter().map(|(_, (key, holding))| (key, holding.encode()));
         for (key, value) in holdings.chain(self.records.0) {
             context.turn.entries.set(key, Some(value))?;
         }
+
         block.count_entries(new_units);
         context.collect_charge(charged)?;
         context.effects.extend(self.effects);

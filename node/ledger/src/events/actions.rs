@@ -11,7 +11,8 @@ pub(super) fn event_of(
     memo: &[u8],
     created: impl FnOnce() -> Option<AssetId>,
 ) -> Option<EventData> {
-    let (party, memo) = (action.party, memo.to_vec());
+    let party = action.party;
+    let memo = memo.to_vec();
     Some(match action.instruction {
         // Consumers that know only the coin must see all of its movements, and must not mistake an asset for it.
         Instruction::Pay { asset: AssetId::COIN, recipient, amount } => {

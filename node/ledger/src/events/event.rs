@@ -17,6 +17,9 @@ use bizra_transaction::{
 use crate::failure::Failure;
 use crate::validator::Member;
 
+/// Limits how much invalid input an error message repeats. No valid position or name is longer.
+const QUOTED_MAX_CHARS: usize = 40;
+
 /// Identifies an event permanently on every node, by block height and index within the block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
@@ -41,15 +44,22 @@ impl FromStr for Position {
     type Err = PositionError;
 
     fn from_str(text: &str) -> Result<Self, PositionError> {
-        /// Limits how much invalid input the error message repeats. No valid position is longer.
-        const TEXT_MAX_BYTES: usize = 40;
-        let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-        let read = || {
-            let (height, index) = text.split_once(':').filter(|(height, index)| digits(height) && digits(index))?;
-            Some(Self { height: height.parse().ok()?, index: index.parse().ok()? })
-        };
-        read().ok_or_else(|| PositionError(text.chars().take(TEXT_MAX_BYTES).collect()))
+        Self::parse(text).ok_or_else(|| PositionError(text.chars().take(QUOTED_MAX_CHARS).collect()))
     }
+}
+
+impl Position {
+    fn parse(text: &str) -> Option<Self> {
+        let (height, index) = text.split_once(':')?;
+        if !is_digits(height) || !is_digits(index) {
+            return None;
+        }
+        Some(Self { height: height.parse().ok()?, index: index.parse().ok()? })
+    }
+}
+
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 macro_rules! event_kinds {
@@ -151,6 +161,11 @@ impl EventKind {
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|kind| kind.name() == name)
     }
+
+    /// Its bit in an [`EventFilter`].
+    fn bit(self) -> u128 {
+        1 << (self as u8)
+    }
 }
 
 /// Which kinds of events a subscriber wants.
@@ -171,7 +186,7 @@ impl EventFilter {
         if kinds.is_empty() {
             return Self::default();
         }
-        Self(kinds.iter().fold(0, |set, kind| set | 1 << (*kind as u8)))
+        Self(kinds.iter().fold(0, |set, kind| set | kind.bit()))
     }
 
     /// Builds a filter from a list of names. The error identifies the first unknown name.
@@ -180,20 +195,24 @@ impl EventFilter {
         const NAMES_MAX: usize = EventKind::ALL.len();
         let mut kinds = Vec::new();
         for name in names {
-            let known = || EventKind::ALL.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(", ");
-            let kind = EventKind::from_name(name).filter(|_| kinds.len() < NAMES_MAX);
-            kinds.push(kind.ok_or_else(|| {
-                let name: String = name.chars().take(40).collect();
-                format!("{name:?} is not an event type, or the list is too long; valid types are: {}", known())
-            })?);
+            match EventKind::from_name(name) {
+                Some(kind) if kinds.len() < NAMES_MAX => kinds.push(kind),
+                _ => return Err(invalid_name_message(name)),
+            }
         }
         Ok(Self::only(&kinds))
     }
 
     /// True if the subscriber wants events of this kind.
     pub fn wants(self, kind: EventKind) -> bool {
-        self.0 & 1 << (kind as u8) != 0
+        self.0 & kind.bit() != 0
     }
+}
+
+fn invalid_name_message(name: &str) -> String {
+    let name: String = name.chars().take(QUOTED_MAX_CHARS).collect();
+    let known = EventKind::ALL.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(", ");
+    format!("{name:?} is not an event type, or the list is too long; valid types are: {known}")
 }
 
 /// One entry of the log.

@@ -2,7 +2,7 @@
 
 use bizra_proto::parameters::Parameters;
 use bizra_proto::v1;
-use bizra_transaction::{Address, AssetId};
+use bizra_transaction::{Address, AssetId, TraceId};
 
 use super::actions::{definition_message, keys_message, roles_message};
 use super::event::{Event, EventData, Request};
@@ -10,20 +10,7 @@ use crate::validator::{LeaderRecord, Member};
 
 impl From<Event> for v1::Event {
     fn from(event: Event) -> Self {
-        let of = event.transaction;
-        let trace = of.map(|of| of.trace.0).filter(|trace| *trace != [0; 16]);
-        let base = Self {
-            height: event.position.height,
-            index: event.position.index,
-            r#type: event.data.kind().name().to_owned(),
-            trace_id: trace.map(|trace| trace.to_vec()).unwrap_or_default(),
-            transaction_id: of.map(|of| of.id.0.to_vec()).unwrap_or_default(),
-            transaction_index: of.map(|of| of.index),
-            action: of.and_then(|of| of.action).map(u32::from),
-            block_hash: event.block.0.to_vec(),
-            time_milliseconds: Some(event.time_milliseconds),
-            ..Self::default()
-        };
+        let base = common_fields(&event);
         match event.data {
             EventData::TransactionSubmitted { sender, nonce, fee, expiry_height, request } => Self {
                 account: sender.0.to_vec(),
@@ -151,6 +138,24 @@ impl From<Event> for v1::Event {
                 ..base
             },
         }
+    }
+}
+
+/// Returns a message with the fields that do not depend on the event's kind.
+fn common_fields(event: &Event) -> v1::Event {
+    let transaction = event.transaction;
+    let trace = transaction.map(|transaction| transaction.trace).filter(|trace| *trace != TraceId::default());
+    v1::Event {
+        height: event.position.height,
+        index: event.position.index,
+        r#type: event.data.kind().name().to_owned(),
+        trace_id: trace.map(|trace| trace.0.to_vec()).unwrap_or_default(),
+        transaction_id: transaction.map(|transaction| transaction.id.0.to_vec()).unwrap_or_default(),
+        transaction_index: transaction.map(|transaction| transaction.index),
+        action: transaction.and_then(|transaction| transaction.action).map(u32::from),
+        block_hash: event.block.0.to_vec(),
+        time_milliseconds: Some(event.time_milliseconds),
+        ..v1::Event::default()
     }
 }
 

@@ -21,24 +21,37 @@ pub struct Movement {
     pub recipient: Option<Address>,
 }
 
+impl Movement {
+    fn payment(asset: AssetId, sender: Address, recipient: Address, amount: u64) -> Self {
+        Self { asset, amount, kind: "Pay", party: sender, payer: Some(sender), recipient: Some(recipient) }
+    }
+}
+
 impl EventData {
     /// Returns the funds that the event moved, apart from fees and stakes.
     #[deny(clippy::wildcard_enum_match_arm, reason = "a new event must not be missing from statements")]
     pub fn movement(&self) -> Option<Movement> {
-        let (asset, amount, kind, party, payer, recipient) = match *self {
+        let movement = match *self {
             Self::Transferred { sender, recipient, amount, .. } => {
-                (AssetId::COIN, amount, "Pay", sender, Some(sender), Some(recipient))
+                Movement::payment(AssetId::COIN, sender, recipient, amount)
             }
             Self::AssetTransferred { asset, sender, recipient, amount, .. } => {
-                (asset, amount, "Pay", sender, Some(sender), Some(recipient))
+                Movement::payment(asset, sender, recipient, amount)
             }
             Self::AssetMinted { asset, minter, recipient, amount, .. } => {
-                (asset, amount, "Mint", minter, None, Some(recipient))
+                Movement { asset, amount, kind: "Mint", party: minter, payer: None, recipient: Some(recipient) }
             }
-            Self::AssetBurned { asset, minter, amount, .. } => (asset, amount, "Burn", minter, Some(minter), None),
-            Self::AssetClawedBack { asset, controller, holder, recipient, amount, .. } => {
-                (asset, amount, "Clawback", controller, Some(holder), Some(recipient))
+            Self::AssetBurned { asset, minter, amount, .. } => {
+                Movement { asset, amount, kind: "Burn", party: minter, payer: Some(minter), recipient: None }
             }
+            Self::AssetClawedBack { asset, controller, holder, recipient, amount, .. } => Movement {
+                asset,
+                amount,
+                kind: "Clawback",
+                party: controller,
+                payer: Some(holder),
+                recipient: Some(recipient),
+            },
             Self::TransactionSubmitted { .. }
             | Self::BlockCreated { .. }
             | Self::BlockValidated { .. }
@@ -71,6 +84,6 @@ impl EventData {
             | Self::EpochEnded { .. }
             | Self::BlockFinalized { .. } => return None,
         };
-        Some(Movement { asset, amount, kind, party, payer, recipient })
+        Some(movement)
     }
 }

@@ -58,6 +58,26 @@ const AFTER: u32 = u32::MAX;
 /// Maximum number of transactions in a block.
 const TRANSACTIONS_MAX: u32 = (BATCHES_PER_BLOCK_MAX * PAYLOAD_TRANSACTIONS_MAX) as u32;
 
+/// The numbers of the effects in the stored form.
+mod kind {
+    pub(super) const STAKE_PAID_OUT: u8 = 1;
+    pub(super) const VALIDATOR_JAILED_BEFORE_V3: u8 = 2;
+    pub(super) const PARAMETERS_UPDATED: u8 = 3;
+    pub(super) const SET_CHOSEN_BEFORE_V3: u8 = 4;
+    pub(super) const REPORT_REFUSED: u8 = 5;
+    pub(super) const REGISTRATION_DISPLACED: u8 = 6;
+    pub(super) const VALIDATOR_JAILED: u8 = 7;
+    pub(super) const SET_CHOSEN: u8 = 8;
+    pub(super) const STAKE_MATURES: u8 = 9;
+    pub(super) const POLICY_UPDATED: u8 = 10;
+    pub(super) const POWER_LIMIT_UPDATED: u8 = 11;
+    pub(super) const PROBATION_FAILED: u8 = 12;
+    pub(super) const ACTION_FAILED: u8 = 13;
+    pub(super) const ENTRIES_CHARGED: u8 = 14;
+    pub(super) const ASSET_CREATED: u8 = 15;
+    pub(super) const CAPACITY_UPDATED: u8 = 16;
+}
+
 /// The outcome of a transaction that a block orders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
@@ -116,6 +136,7 @@ impl BlockRecord {
                 _ => runs.push((verdict, 1)),
             }
         }
+
         Self {
             charges_failures: outcome.charges_failures,
             skipped_views: Some(outcome.skipped_views),
@@ -149,11 +170,13 @@ impl BlockRecord {
             (Some(_), charges_failures) => vec![VERSION, charges_failures.into()],
         };
         bytes.extend(self.skipped_views.into_iter().flat_map(u64::to_be_bytes));
+
         bytes.extend_from_slice(&(self.runs.len() as u32).to_be_bytes());
         for (verdict, count) in &self.runs {
             bytes.push(verdict.number());
             bytes.extend_from_slice(&count.to_be_bytes());
         }
+
         match few_effects {
             Some(count) => bytes.extend_from_slice(&count.to_be_bytes()),
             None => bytes.extend_from_slice(&(self.effects.len() as u32).to_be_bytes()),
@@ -184,16 +207,19 @@ impl BlockRecord {
             },
             _ => return None,
         };
+
         let mut record = Self { charges_failures, skipped_views, ..Self::default() };
         let mut transactions: u32 = 0;
         for _ in 0..fields.u32()? {
-            let (verdict, count) = (Verdict::from_number(fields.u8()?)?, fields.u32()?);
-            transactions = transactions.checked_add(count).filter(|sum| count > 0 && *sum <= TRANSACTIONS_MAX)?;
+            let verdict = Verdict::from_number(fields.u8()?)?;
+            let count = fields.u32().filter(|count| *count > 0)?;
+            transactions = transactions.checked_add(count).filter(|sum| *sum <= TRANSACTIONS_MAX)?;
             if record.runs.last().is_some_and(|(last, _)| *last == verdict) {
                 return None;
             }
             record.runs.push((verdict, count));
         }
+
         let mut last = Moment::BeforeTransactions;
         let effects = match version {
             VERSION_MANY_EFFECTS => fields.u32().filter(|count| *count > u16::MAX.into())?,
@@ -211,126 +237,146 @@ impl BlockRecord {
             last = moment;
             record.effects.push((moment, read_effect(&mut fields)?));
         }
-        fields.end().map(|()| record)
+
+        fields.end()?;
+        Some(record)
     }
 }
 
 fn write_effect(bytes: &mut Vec<u8>, effect: &Effect) {
     match effect {
         Effect::StakePaidOut { amount } => {
-            bytes.push(1);
+            bytes.push(kind::STAKE_PAID_OUT);
             bytes.extend_from_slice(&amount.to_be_bytes());
         }
         Effect::ValidatorJailed { owner, consensus_key, slashed, slashed_reserved } => {
-            bytes.push(if slashed_reserved.is_some() { 7 } else { 2 });
+            let has_reserved = slashed_reserved.is_some();
+            bytes.push(if has_reserved { kind::VALIDATOR_JAILED } else { kind::VALIDATOR_JAILED_BEFORE_V3 });
             bytes.extend_from_slice(&owner.0);
             bytes.extend_from_slice(consensus_key);
             bytes.extend_from_slice(&slashed.to_be_bytes());
             bytes.extend(slashed_reserved.iter().flat_map(|reserved| reserved.to_be_bytes()));
         }
         Effect::ParametersUpdated(parameters) => {
-            bytes.push(3);
+            bytes.push(kind::PARAMETERS_UPDATED);
             bytes.extend_from_slice(&parameters.encode());
         }
         Effect::ValidatorSetChosen { epoch, hash, members, power, waiting, named } => {
-            bytes.push(if named.is_empty() { 4 } else { 8 });
+            bytes.push(if named.is_empty() { kind::SET_CHOSEN_BEFORE_V3 } else { kind::SET_CHOSEN });
             bytes.extend_from_slice(&epoch.to_be_bytes());
             bytes.extend_from_slice(&hash.0);
             bytes.extend_from_slice(&members.to_be_bytes());
             bytes.extend_from_slice(&power.to_be_bytes());
-            // Bounded by the number of registered validators.
-            bytes.extend_from_slice(&(waiting.len() as u16).to_be_bytes());
-            for owner in waiting {
-                bytes.extend_from_slice(&owner.0);
-            }
+            write_owners(bytes, waiting);
             for member in named {
                 member.write(bytes);
             }
         }
         Effect::ReportRefused { owner, consensus_key, failure } => {
-            bytes.push(5);
+            bytes.push(kind::REPORT_REFUSED);
             bytes.extend_from_slice(&owner.0);
             bytes.extend_from_slice(consensus_key);
             bytes.push(*failure as u8);
         }
         Effect::RegistrationDisplaced { owner } => {
-            bytes.push(6);
+            bytes.push(kind::REGISTRATION_DISPLACED);
             bytes.extend_from_slice(&owner.0);
         }
         Effect::StakeMatures { epoch } => {
-            bytes.push(9);
+            bytes.push(kind::STAKE_MATURES);
             bytes.extend_from_slice(&epoch.to_be_bytes());
         }
         Effect::PolicyUpdated(policy) => {
-            bytes.push(10);
+            bytes.push(kind::POLICY_UPDATED);
             bytes.extend_from_slice(&policy.encode());
         }
         Effect::PowerLimitUpdated { owner, power_max } => {
-            bytes.push(11);
+            bytes.push(kind::POWER_LIMIT_UPDATED);
             bytes.extend_from_slice(&owner.0);
             bytes.extend_from_slice(&power_max.to_be_bytes());
         }
         Effect::ProbationFailed { owner } => {
-            bytes.push(12);
+            bytes.push(kind::PROBATION_FAILED);
             bytes.extend_from_slice(&owner.0);
         }
-        Effect::ActionFailed { action } => bytes.extend_from_slice(&[13, *action]),
+        Effect::ActionFailed { action } => bytes.extend_from_slice(&[kind::ACTION_FAILED, *action]),
         Effect::EntriesCharged { amount } => {
-            bytes.push(14);
+            bytes.push(kind::ENTRIES_CHARGED);
             bytes.extend_from_slice(&amount.to_be_bytes());
         }
         Effect::AssetCreated { asset } => {
-            bytes.push(15);
+            bytes.push(kind::ASSET_CREATED);
             bytes.extend_from_slice(&asset.0.to_be_bytes());
         }
         Effect::CapacityUpdated(capacity) => {
-            bytes.push(16);
+            bytes.push(kind::CAPACITY_UPDATED);
             bytes.extend_from_slice(&capacity.encode());
         }
     }
 }
 
+fn write_owners(bytes: &mut Vec<u8>, owners: &[Address]) {
+    // Bounded by the number of registered validators.
+    bytes.extend_from_slice(&(owners.len() as u16).to_be_bytes());
+    for owner in owners {
+        bytes.extend_from_slice(&owner.0);
+    }
+}
+
 fn read_effect(fields: &mut Fields<'_>) -> Option<Effect> {
-    Some(match fields.u8()? {
-        1 => Effect::StakePaidOut { amount: fields.u64()? },
-        kind @ (2 | 7) => {
-            let (owner, consensus_key) = (Address(fields.take()?), fields.take()?);
+    let number = fields.u8()?;
+    Some(match number {
+        kind::STAKE_PAID_OUT => Effect::StakePaidOut { amount: fields.u64()? },
+        kind::VALIDATOR_JAILED_BEFORE_V3 | kind::VALIDATOR_JAILED => {
+            let owner = Address(fields.take()?);
+            let consensus_key = fields.take()?;
             let slashed = fields.u64()?;
-            let slashed_reserved = if kind == 7 { Some(fields.u64()?) } else { None };
+            let slashed_reserved = if number == kind::VALIDATOR_JAILED { Some(fields.u64()?) } else { None };
             Effect::ValidatorJailed { owner, consensus_key, slashed, slashed_reserved }
         }
-        3 => {
+        kind::PARAMETERS_UPDATED => {
             let encoded = fields.take()?;
             let parameters = Parameters::decode(&encoded);
-            Effect::ParametersUpdated(Some(parameters).filter(|parameters| parameters.encode() == encoded)?)
+            let is_canonical = parameters.encode() == encoded;
+            is_canonical.then_some(Effect::ParametersUpdated(parameters))?
         }
-        kind @ (4 | 8) => {
-            let (epoch, hash) = (fields.u64()?, Digest(fields.take()?));
-            let (members, power) = (fields.u16()?, fields.u64()?);
-            let waiting = (0..fields.u16()?).map(|_| fields.take().map(Address)).collect::<Option<_>>()?;
-            let named = match (kind, members) {
-                (4, _) => 0,
-                (_, 0) => return None,
-                (_, members) => members,
-            };
-            let named = (0..named).map(|_| Member::read(fields)).collect::<Option<_>>()?;
-            Effect::ValidatorSetChosen { epoch, hash, members, power, waiting, named }
+        kind::SET_CHOSEN_BEFORE_V3 | kind::SET_CHOSEN => read_set_chosen(number, fields)?,
+        kind::REPORT_REFUSED => {
+            let owner = Address(fields.take()?);
+            let consensus_key = fields.take()?;
+            let failure = Failure::from_number(fields.u8()?)?;
+            Effect::ReportRefused { owner, consensus_key, failure }
         }
-        5 => {
-            let (owner, consensus_key) = (Address(fields.take()?), fields.take()?);
-            Effect::ReportRefused { owner, consensus_key, failure: Failure::from_number(fields.u8()?)? }
+        kind::REGISTRATION_DISPLACED => Effect::RegistrationDisplaced { owner: Address(fields.take()?) },
+        kind::STAKE_MATURES => Effect::StakeMatures { epoch: fields.u64()? },
+        kind::POLICY_UPDATED => Effect::PolicyUpdated(Policy::decode(&fields.take()?)?),
+        kind::POWER_LIMIT_UPDATED => {
+            Effect::PowerLimitUpdated { owner: Address(fields.take()?), power_max: fields.u64()? }
         }
-        6 => Effect::RegistrationDisplaced { owner: Address(fields.take()?) },
-        9 => Effect::StakeMatures { epoch: fields.u64()? },
-        10 => Effect::PolicyUpdated(Policy::decode(&fields.take()?)?),
-        11 => Effect::PowerLimitUpdated { owner: Address(fields.take()?), power_max: fields.u64()? },
-        12 => Effect::ProbationFailed { owner: Address(fields.take()?) },
-        13 => Effect::ActionFailed { action: fields.u8()? },
-        14 => Effect::EntriesCharged { amount: fields.u64()? },
-        15 => Effect::AssetCreated { asset: AssetId(fields.u32()?) },
-        16 => Effect::CapacityUpdated(Capacity::decode(&fields.take()?)?),
+        kind::PROBATION_FAILED => Effect::ProbationFailed { owner: Address(fields.take()?) },
+        kind::ACTION_FAILED => Effect::ActionFailed { action: fields.u8()? },
+        kind::ENTRIES_CHARGED => Effect::EntriesCharged { amount: fields.u64()? },
+        kind::ASSET_CREATED => Effect::AssetCreated { asset: AssetId(fields.u32()?) },
+        kind::CAPACITY_UPDATED => Effect::CapacityUpdated(Capacity::decode(&fields.take()?)?),
         _ => return None,
     })
+}
+
+fn read_set_chosen(number: u8, fields: &mut Fields<'_>) -> Option<Effect> {
+    let epoch = fields.u64()?;
+    let hash = Digest(fields.take()?);
+    let members = fields.u16()?;
+    let power = fields.u64()?;
+    let waiting = (0..fields.u16()?).map(|_| fields.take().map(Address)).collect::<Option<_>>()?;
+
+    let named_count = match (number, members) {
+        (kind::SET_CHOSEN_BEFORE_V3, _) => 0,
+        // Without members, the effect would be encoded as the older kind.
+        (_, 0) => return None,
+        (_, members) => members,
+    };
+    let named = (0..named_count).map(|_| Member::read(fields)).collect::<Option<_>>()?;
+    Some(Effect::ValidatorSetChosen { epoch, hash, members, power, waiting, named })
 }
 
 #[cfg(test)]

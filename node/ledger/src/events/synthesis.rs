@@ -4,7 +4,7 @@
 use bizra_simplex::Block;
 use bizra_simplex::types::Digest;
 use bizra_transaction::{
-    Address, AnyAction, AnyTransaction, Ballot, Operation, PartyAction, Transaction, TransactionId,
+    Address, AnyAction, AnyTransaction, AssetId, Ballot, Operation, PartyAction, Terms, Transaction, TransactionId,
 };
 use bytes::Bytes;
 
@@ -49,9 +49,13 @@ pub struct BlockEvents {
 /// A cursor over the transactions of a block and their verdicts.
 #[derive(Clone, Copy, Debug, Default)]
 struct Cursor {
+    /// Index of the current run of verdicts.
     run: usize,
+    /// Number of transactions of that run that were already visited.
     used: u32,
+    /// Index of the next receipt.
     receipt: u32,
+    /// Index of the next effect.
     effect: usize,
 }
 
@@ -60,7 +64,8 @@ impl Cursor {
         let (verdict, count) = record.runs.get(self.run)?;
         self.used += 1;
         if self.used == *count {
-            (self.run, self.used) = (self.run + 1, 0);
+            self.run += 1;
+            self.used = 0;
         }
         Some(*verdict)
     }
@@ -75,8 +80,26 @@ impl Cursor {
     /// Consumes the next effect if it belongs to this transaction and `read` accepts it.
     fn detail<T>(&mut self, record: &BlockRecord, of: TransactionRef, read: fn(&Effect) -> Option<T>) -> Option<T> {
         let (_, effect) = record.effects.get(self.effect).filter(|(moment, _)| *moment == Moment::With(of.index))?;
-        read(effect).inspect(|_| self.effect += 1)
+        let detail = read(effect)?;
+        self.effect += 1;
+        Some(detail)
     }
+}
+
+fn failed_action(effect: &Effect) -> Option<u8> {
+    if let Effect::ActionFailed { action } = effect { Some(*action) } else { None }
+}
+
+fn entry_charge(effect: &Effect) -> Option<u64> {
+    if let Effect::EntriesCharged { amount } = effect { Some(*amount) } else { None }
+}
+
+fn created_asset(effect: &Effect) -> Option<AssetId> {
+    if let Effect::AssetCreated { asset } = effect { Some(*asset) } else { None }
+}
+
+fn maturity_epoch(effect: &Effect) -> Option<u64> {
+    if let Effect::StakeMatures { epoch } = effect { Some(*epoch) } else { None }
 }
 
 impl BlockEvents {
@@ -106,7 +129,7 @@ impl BlockEvents {
         match part {
             part if part < bodies => self.submitted(part, body, &mut events)?,
             part if part == bodies => {
-                self.finish_walk(false)?;
+                self.check_verdicts_consumed()?;
                 self.cursor = Cursor::default();
                 self.consensus_events(&mut events)?;
             }
@@ -121,8 +144,8 @@ impl BlockEvents {
     fn push(&mut self, events: &mut Vec<Event>, transaction: Option<TransactionRef>, data: EventData) {
         let position = Position { height: self.block.height.0, index: self.index };
         self.index += 1;
-        let (block, time_milliseconds) = (self.hash, self.block.time_milliseconds);
-        events.push(Event { position, block, time_milliseconds, transaction, data });
+        let time_milliseconds = self.block.time_milliseconds;
+        events.push(Event { position, block: self.hash, time_milliseconds, transaction, data });
     }
 
     fn corrupt_record(&self, what: &str) -> StorageError {
@@ -141,13 +164,15 @@ impl BlockEvents {
         let invalid = |what: &dyn std::fmt::Display| {
             StorageError::Corrupt(format!("batch {digest} of a finalized block is invalid: {what}"))
         };
+
         for entry in Payload::parse(&payload).map_err(|error| invalid(&error))?.entries() {
             let transaction = AnyTransaction::decode_any(entry.transaction).map_err(|error| invalid(&error))?;
             let verdict = self.cursor.verdict(&self.record);
             let verdict =
                 verdict.ok_or_else(|| self.corrupt_record("counts fewer transactions than the block orders"))?;
             if verdict != Verdict::Skipped {
-                let (id, index) = (TransactionId::of(entry.transaction), self.cursor.receipt);
+                let id = TransactionId::of(entry.transaction);
+                let index = self.cursor.receipt;
                 self.cursor.receipt += 1;
                 each(self, verdict, TransactionRef { id, index, action: None, trace: entry.trace }, transaction)?;
             }
@@ -162,7 +187,7 @@ impl BlockEvents {
         events: &mut Vec<Event>,
     ) -> Result<(), SynthesisError> {
         self.walk(batch, body, |this, _, of, Transaction { sender, terms, action, .. }| {
-            let (nonce, fee, expiry_height) = (terms.nonce, terms.fee, terms.expiry_height);
+            let Terms { nonce, fee, expiry_height, .. } = terms;
             let request = Request::of(sender, &action);
             let data = EventData::TransactionSubmitted { sender, nonce, fee, expiry_height, request };
             this.push(events, Some(of), data);
@@ -186,44 +211,48 @@ impl BlockEvents {
         body: impl FnOnce(&Digest) -> Result<Option<Bytes>, StorageError>,
         events: &mut Vec<Event>,
     ) -> Result<(), SynthesisError> {
-        self.walk(batch, body, |this, verdict, of, transaction| {
-            let Transaction { sender, terms, action, capacity, .. } = transaction;
-            let request = Request::of(sender, &action);
-            if let Verdict::Failed(failure) = verdict {
-                this.failed += 1;
-                let charged = this.record.charges_failures.then_some((terms.nonce, terms.fee));
-                let action = this.cursor.detail(&this.record, of, |effect| {
-                    if let Effect::ActionFailed { action } = effect { Some(*action) } else { None }
-                });
-                let of = TransactionRef { action, ..of };
-                this.push(events, Some(of), EventData::TransactionFailed { sender, failure, charged, request });
-                return Ok(());
+        self.walk(batch, body, |this, verdict, of, transaction| this.outcome(events, verdict, of, transaction))
+    }
+
+    /// Emits the failure of a transaction, or its success and its changes.
+    fn outcome(
+        &mut self,
+        events: &mut Vec<Event>,
+        verdict: Verdict,
+        of: TransactionRef,
+        transaction: AnyTransaction<'_>,
+    ) -> Result<(), StorageError> {
+        let Transaction { sender, terms, action, capacity, .. } = transaction;
+        let request = Request::of(sender, &action);
+
+        if let Verdict::Failed(failure) = verdict {
+            self.failed += 1;
+            let charged = self.record.charges_failures.then_some((terms.nonce, terms.fee));
+            let of = TransactionRef { action: self.cursor.detail(&self.record, of, failed_action), ..of };
+            self.push(events, Some(of), EventData::TransactionFailed { sender, failure, charged, request });
+            return Ok(());
+        }
+
+        let charge = self.cursor.detail(&self.record, of, entry_charge).unwrap_or_default();
+        let fee = terms.fee.saturating_add(charge);
+        let applied = EventData::TransactionApplied { sender, nonce: terms.nonce, fee, kind: request.kind };
+        self.push(events, Some(of), applied);
+
+        let data = match action {
+            AnyAction::Atomic { actions, memo } => return self.atomic(events, of, actions, memo),
+            AnyAction::Operation(operation) => return self.operation(events, of, sender, *operation),
+            AnyAction::Transfer { recipient, amount, .. } => {
+                EventData::Transferred { sender, recipient, amount, memo: request.memo }
             }
-            let charge = this.cursor.detail(&this.record, of, |effect| {
-                if let Effect::EntriesCharged { amount } = effect { Some(*amount) } else { None }
-            });
-            let (nonce, fee) = (terms.nonce, terms.fee.saturating_add(charge.unwrap_or_default()));
-            this.push(events, Some(of), EventData::TransactionApplied { sender, nonce, fee, kind: request.kind });
-            match action {
-                AnyAction::Transfer { recipient, amount, .. } => {
-                    let memo = request.memo;
-                    this.push(events, Some(of), EventData::Transferred { sender, recipient, amount, memo });
-                    Ok(())
-                }
-                AnyAction::Atomic { actions, memo } => this.atomic(events, of, actions, memo),
-                AnyAction::Operation(operation) => this.operation(events, of, sender, *operation),
-                AnyAction::Ballot(ballot) => {
-                    let data = match ballot {
-                        Ballot::UpdatePolicy(policy) => EventData::PolicyApproved { voter: sender, policy, capacity },
-                        Ballot::ApproveValidator { owner, power_max } => {
-                            EventData::PowerLimitApproved { voter: sender, owner, power_max }
-                        }
-                    };
-                    this.push(events, Some(of), data);
-                    Ok(())
-                }
+            AnyAction::Ballot(Ballot::UpdatePolicy(policy)) => {
+                EventData::PolicyApproved { voter: sender, policy, capacity }
             }
-        })
+            AnyAction::Ballot(Ballot::ApproveValidator { owner, power_max }) => {
+                EventData::PowerLimitApproved { voter: sender, owner, power_max }
+            }
+        };
+        self.push(events, Some(of), data);
+        Ok(())
     }
 
     fn atomic(
@@ -233,9 +262,8 @@ impl BlockEvents {
         actions: Vec<PartyAction>,
         memo: &[u8],
     ) -> Result<(), StorageError> {
-        let number = |effect: &Effect| if let Effect::AssetCreated { asset } = effect { Some(*asset) } else { None };
         for (index, action) in (0..).zip(actions) {
-            let data = event_of(action, memo, || self.cursor.detail(&self.record, of, number));
+            let data = event_of(action, memo, || self.cursor.detail(&self.record, of, created_asset));
             let data = data.ok_or_else(|| self.corrupt_record("lacks the number of a new asset"))?;
             self.push(events, Some(TransactionRef { action: Some(index), ..of }), data);
         }
@@ -249,36 +277,29 @@ impl BlockEvents {
         owner: Address,
         operation: Operation,
     ) -> Result<(), StorageError> {
-        let moment = Moment::With(of.index);
-        let mut implied = None;
-        match operation {
-            Operation::ReserveStake { amount } => implied = Some(EventData::StakeReserved { owner, amount }),
-            Operation::ReleaseStake { amount: 0 } | Operation::ReportEquivocation(_) => {}
+        let implied = match operation {
+            Operation::ReserveStake { amount } => Some(EventData::StakeReserved { owner, amount }),
+            Operation::ReleaseStake { amount: 0 } | Operation::ReportEquivocation(_) => None,
             Operation::ReleaseStake { amount } => {
-                let matures = self.cursor.detail(&self.record, of, |effect| {
-                    if let Effect::StakeMatures { epoch } = effect { Some(*epoch) } else { None }
-                });
-                implied = Some(EventData::StakeReleased { owner, amount, matures });
+                let matures = self.cursor.detail(&self.record, of, maturity_epoch);
+                Some(EventData::StakeReleased { owner, amount, matures })
             }
-            Operation::RegisterValidator { name: node_name } => {
-                implied = Some(EventData::ValidatorRegistered { owner, node_name });
-            }
-            Operation::DeregisterValidator => implied = Some(EventData::ValidatorDeregistered { owner }),
+            Operation::RegisterValidator { name } => Some(EventData::ValidatorRegistered { owner, node_name: name }),
+            Operation::DeregisterValidator => Some(EventData::ValidatorDeregistered { owner }),
             Operation::ActivateValidator(proof) => {
-                implied = Some(EventData::ValidatorActivated { owner, consensus_key: proof.public_key });
+                Some(EventData::ValidatorActivated { owner, consensus_key: proof.public_key })
             }
-            Operation::DeactivateValidator => implied = Some(EventData::ValidatorDeactivated { owner }),
+            Operation::DeactivateValidator => Some(EventData::ValidatorDeactivated { owner }),
             Operation::RotateConsensusKey(proof) => {
-                implied = Some(EventData::ConsensusKeyRotated { owner, consensus_key: proof.public_key });
+                Some(EventData::ConsensusKeyRotated { owner, consensus_key: proof.public_key })
             }
-            Operation::UpdateParameters(parameters) => {
-                implied = Some(EventData::ParametersApproved { owner, parameters });
-            }
-        }
+            Operation::UpdateParameters(parameters) => Some(EventData::ParametersApproved { owner, parameters }),
+        };
         if let Some(data) = implied {
             self.push(events, Some(of), data);
         }
-        self.effects(events, moment, Some((of, owner)))
+
+        self.effects(events, Moment::With(of.index), Some((of, owner)))
     }
 
     /// Emits the effects of a moment. `of` holds the transaction that caused them and its sender.
@@ -335,24 +356,31 @@ impl BlockEvents {
 
     fn closing_events(&mut self, events: &mut Vec<Event>) -> Result<(), StorageError> {
         self.effects(events, Moment::AfterTransactions, None)?;
-        self.finish_walk(true)?;
+        self.check_verdicts_consumed()?;
+        self.check_effects_consumed()?;
+
         let epoch = self.block.epoch;
         if let Some(boundary) = self.block.boundary {
             self.push(events, None, EventData::EpochEnded { epoch, next_validators: boundary.validators });
         }
-        let (transactions, failed) = (self.cursor.receipt, self.failed);
-        let skipped = self.record.runs.iter().filter(|(verdict, _)| *verdict == Verdict::Skipped);
-        let skipped = skipped.map(|(_, count)| count).sum();
+
+        let transactions = self.cursor.receipt;
+        let failed = self.failed;
+        let skipped_runs = self.record.runs.iter().filter(|(verdict, _)| *verdict == Verdict::Skipped);
+        let skipped = skipped_runs.map(|(_, count)| count).sum();
         self.push(events, None, EventData::BlockFinalized { epoch, transactions, failed, skipped });
         Ok(())
     }
 
-    /// Checks that the whole record was consumed.
-    fn finish_walk(&self, with_effects: bool) -> Result<(), StorageError> {
+    fn check_verdicts_consumed(&self) -> Result<(), StorageError> {
         if self.cursor.run < self.record.runs.len() {
             return Err(self.corrupt_record("counts more transactions than the block orders"));
         }
-        if with_effects && self.cursor.effect < self.record.effects.len() {
+        Ok(())
+    }
+
+    fn check_effects_consumed(&self) -> Result<(), StorageError> {
+        if self.cursor.effect < self.record.effects.len() {
             return Err(self.corrupt_record("contains an effect of a transaction that was not applied"));
         }
         Ok(())

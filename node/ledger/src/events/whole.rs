@@ -18,6 +18,9 @@ use super::synthesis::{BlockEvents, SynthesisError};
 
 const VERSION: u8 = 1;
 
+/// Room that is reserved for the fields of a batch other than its payload.
+const BATCH_OVERHEAD_BYTES: usize = 128;
+
 /// The first part of a block. `record` is the encoded [`BlockRecord`], `view` that of the certificate.
 pub fn head_message(block: &Block, view: u64, record: Vec<u8>, finalized_height: u64) -> v1::BlockPart {
     let mut header = vec![VERSION];
@@ -27,7 +30,7 @@ pub fn head_message(block: &Block, view: u64, record: Vec<u8>, finalized_height:
 
 /// A subsequent part of a block: one batch.
 pub fn batch_message(batch: &Batch) -> v1::BlockPart {
-    let mut bytes = Vec::with_capacity(batch.payload.len() + 128);
+    let mut bytes = Vec::with_capacity(batch.payload.len() + BATCH_OVERHEAD_BYTES);
     bytes.push(VERSION);
     bytes.put_batch(batch);
     v1::BlockPart { part: Some(Part::Batch(bytes)) }
@@ -55,14 +58,15 @@ impl WholeBlock {
     pub fn events(&self) -> Result<Vec<Event>, SynthesisError> {
         let mut parts = BlockEvents::new(self.block.clone(), self.hash, self.record.clone());
         let mut events = Vec::new();
-        let payload = |digest: &Digest| {
-            let place = self.block.batches.iter().position(|ordered| ordered == digest);
-            Ok(place.and_then(|place| self.batches.get(place)).map(|batch| batch.payload.clone()))
-        };
-        while let Some(part) = parts.part(payload)? {
+        while let Some(part) = parts.part(|digest| Ok(self.payload(digest)))? {
             events.extend(part);
         }
         Ok(events)
+    }
+
+    fn payload(&self, digest: &Digest) -> Option<Bytes> {
+        let index = self.block.batches.iter().position(|ordered| ordered == digest)?;
+        self.batches.get(index).map(|batch| batch.payload.clone())
     }
 }
 
@@ -94,25 +98,29 @@ pub enum PartError {
 #[derive(Debug)]
 pub struct Assembler {
     genesis_hash: Digest,
-    /// Height of the previous block, and its digest if known.
-    last: (u64, Option<Digest>),
+    /// Height of the previous block.
+    last_height: u64,
+    /// Its digest, if known.
+    last_hash: Option<Digest>,
+    /// The block whose batches are still arriving.
     open: Option<WholeBlock>,
 }
 
 impl Assembler {
     /// Expects the blocks after `height`. `parent` is the digest of the block at `height`, if known.
     pub fn new(genesis_hash: Digest, height: u64, parent: Option<Digest>) -> Self {
-        Self { genesis_hash, last: (height, parent), open: None }
+        Self { genesis_hash, last_height: height, last_hash: parent, open: None }
     }
 
     /// Consumes the next part, and returns the block if it is now complete.
     pub fn take(&mut self, part: v1::BlockPart) -> Result<Option<WholeBlock>, PartError> {
-        let height = self.last.0.saturating_add(1);
+        let height = self.last_height.saturating_add(1);
         match (part.part, &mut self.open) {
             (Some(Part::Head(head)), None) => self.open = Some(self.head(height, head)?),
             (Some(Part::Batch(bytes)), Some(open)) => {
                 let batch = decode(height, bytes, Reader::batch)?;
-                if open.block.batches.get(open.batches.len()) != Some(&batch.digest(self.genesis_hash)) {
+                let expected = open.block.batches.get(open.batches.len());
+                if expected != Some(&batch.digest(self.genesis_hash)) {
                     return Err(PartError::UnexpectedPart(height));
                 }
                 open.batches.push(batch);
@@ -120,9 +128,11 @@ impl Assembler {
             (Some(Part::IdleAt(_)), None) => {}
             _ => return Err(PartError::UnexpectedPart(height)),
         }
+
         let complete = self.open.take_if(|open| open.batches.len() == open.block.batches.len());
         if let Some(whole) = &complete {
-            self.last = (height, Some(whole.hash));
+            self.last_height = height;
+            self.last_hash = Some(whole.hash);
         }
         Ok(complete)
     }
@@ -133,9 +143,10 @@ impl Assembler {
         if block.height != Height(height) {
             return Err(PartError::UnexpectedPart(height));
         }
-        if let Some(wanted) = self.last.1.filter(|wanted| *wanted != block.parent) {
+        if let Some(wanted) = self.last_hash.filter(|wanted| *wanted != block.parent) {
             return Err(PartError::OtherChain { height, found: block.parent, wanted });
         }
+
         let record = BlockRecord::decode(&record).ok_or(PartError::Record(height))?;
         let hash = block.digest();
         Ok(WholeBlock { block, hash, view, record, batches: Vec::new(), finalized_height })
@@ -147,7 +158,10 @@ fn decode<T>(
     bytes: Vec<u8>,
     read: impl FnOnce(&mut Reader) -> Result<T, DecodeError>,
 ) -> Result<T, PartError> {
+    let malformed = |error| PartError::Malformed(height, error);
     let mut reader = Reader::new(Bytes::from(bytes));
-    let value = reader.version(VERSION).and_then(|()| read(&mut reader));
-    value.and_then(|value| reader.end().map(|()| value)).map_err(|error| PartError::Malformed(height, error))
+    reader.version(VERSION).map_err(malformed)?;
+    let value = read(&mut reader).map_err(malformed)?;
+    reader.end().map_err(malformed)?;
+    Ok(value)
 }

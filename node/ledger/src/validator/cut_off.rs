@@ -42,48 +42,91 @@ impl Registry {
         self.adopt_parameters(&latest, rules, entries)?;
         let limits = self.adopt_ballots(&latest, entries)?;
         let failed_probation = self.fail_probation(&latest, height, entries)?;
+
+        let is_by_stake = rules.has_probation && self.policy.admission == Admission::Stake;
+        let newcomers = if is_by_stake { Probation::Serving } else { Probation::None };
+        let jailed: BTreeSet<Address> = self.validators.keys().copied().filter(|owner| self.is_jailed(owner)).collect();
+        let wanted = self.requested_changes(&latest, newcomers, entries)?;
+        let next_set::NextMembers { mut members, queued } = next_set::next_members(&latest, &jailed, wanted, rules);
+        self.update_standings(&latest, &members, newcomers, entries)?;
+        self.update_reputations(&mut members, entries)?;
+
+        let version = self.next_version(&latest, &members);
+        self.set_protocol_version(version, entries)?;
+        self.prune_signals(&members, entries)?;
+
+        let set = ValidatorSetRecord { epoch: latest.epoch.saturating_add(1), cutoff: height, version, members };
+        let oldest = self.oldest_retained_epoch(set.epoch, epoch, rules);
+        self.put_set(set, entries)?;
+        self.remove_sets(|epoch| epoch < oldest, entries)?;
+        Ok(CutOff { waiting: queued, limits, failed_probation })
+    }
+
+    /// Returns the membership that each validator requests, unless it is jailed.
+    fn requested_changes(
+        &self,
+        latest: &ValidatorSetRecord,
+        newcomers: Probation,
+        entries: &impl Entries,
+    ) -> Result<Vec<RequestedChange>, StorageError> {
         let mut wanted = Vec::new();
-        let mut jailed = BTreeSet::new();
-        let by_stake = rules.has_probation && self.policy.admission == Admission::Stake;
-        let newcomers = if by_stake { Probation::Serving } else { Probation::None };
         for (&owner, validator) in &self.validators {
             let stake = read_stake(entries, owner)?;
             let power = self.power(owner, validator, &stake).min(self.power_limit(owner));
-            let key = validator.consensus_key.filter(|_| validator.status == ValidatorStatus::Active && power > 0);
             if validator.status == ValidatorStatus::Jailed {
-                jailed.insert(owner);
                 continue;
             }
-            let conduct = latest.of_owner(&owner).map(|member| member.conduct).unwrap_or_default();
+
+            let current = latest.of_owner(&owner);
+            let conduct = current.map(|member| member.conduct).unwrap_or_default();
+            let is_candidate = validator.status == ValidatorStatus::Active && power > 0;
+            let key = validator.consensus_key.filter(|_| is_candidate);
             let name = validator.name.clone();
             let member = key.map(|consensus_key| Member { owner, name, consensus_key, power, conduct });
-            let on_probation = match latest.of_owner(&owner) {
+
+            let on_probation = match current {
                 Some(_) => self.standing(owner).probation != Probation::None,
                 None => newcomers == Probation::Serving,
             };
             wanted.push(RequestedChange { owner, queued_at: validator.queued_at, member, on_probation });
         }
-        let next_set::NextMembers { mut members, queued } = next_set::next_members(&latest, &jailed, wanted, rules);
-        self.update_standings(&latest, &members, newcomers, entries)?;
-        self.update_reputations(&mut members, entries)?;
-        let version = self.next_version(&latest, &members);
-        if version != self.parameters.protocol_version {
-            self.parameters.protocol_version = version;
-            entries.set(EntryKey::single(Domain::Parameters), Some(self.parameters.encode().to_vec()))?;
-        }
-        self.prune_signals(&members, entries)?;
-        let set = ValidatorSetRecord { epoch: latest.epoch.saturating_add(1), cutoff: height, version, members };
-        entries.set(EntryKey::numbered(Domain::ValidatorSet, set.epoch), Some(set.encode()))?;
+        Ok(wanted)
+    }
+
+    /// Returns the first epoch whose set is retained when a block of epoch `running` chooses the set of epoch `next`.
+    fn oldest_retained_epoch(&self, next: u64, running: Epoch, rules: Rules) -> u64 {
         // Evidence for an epoch remains valid as long as the stakes that backed that epoch are unbonding.
-        let oldest = set.epoch.saturating_sub(u64::from(self.parameters.unbonding_epochs) + 2);
-        let needed = epoch.0.saturating_sub(EQUIVOCATION_EPOCHS);
-        let oldest = if rules.keeps_running_set { oldest.min(needed) } else { oldest };
+        let slashable = next.saturating_sub(u64::from(self.parameters.unbonding_epochs) + 2);
+        let reportable = running.0.saturating_sub(EQUIVOCATION_EPOCHS);
+        if rules.keeps_running_set { slashable.min(reportable) } else { slashable }
+    }
+
+    fn set_protocol_version(&mut self, version: u32, entries: &mut impl Entries) -> Result<(), StorageError> {
+        if version == self.parameters.protocol_version {
+            return Ok(());
+        }
+        self.parameters.protocol_version = version;
+        entries.set(EntryKey::single(Domain::Parameters), Some(self.parameters.encode().to_vec()))
+    }
+
+    fn put_set(&mut self, set: ValidatorSetRecord, entries: &mut impl Entries) -> Result<(), StorageError> {
+        entries.set(EntryKey::numbered(Domain::ValidatorSet, set.epoch), Some(set.encode()))?;
         self.sets_mut().insert(set.epoch, Arc::new(set));
-        while let Some((&epoch, _)) = self.sets_mut().first_key_value().filter(|(epoch, _)| **epoch < oldest) {
+        Ok(())
+    }
+
+    /// Removes the sets of the selected epochs, in ascending order.
+    fn remove_sets(
+        &mut self,
+        is_selected: impl Fn(u64) -> bool,
+        entries: &mut impl Entries,
+    ) -> Result<(), StorageError> {
+        let epochs: Vec<u64> = self.sets_mut().keys().copied().filter(|epoch| is_selected(*epoch)).collect();
+        for epoch in epochs {
             entries.set(EntryKey::numbered(Domain::ValidatorSet, epoch), None)?;
             self.sets_mut().remove(&epoch);
         }
-        Ok(CutOff { waiting: queued, limits, failed_probation })
+        Ok(())
     }
 
     /// Deactivates each member on probation that has missed all its turns in a full interval between two cut-offs (E8).
@@ -97,11 +140,15 @@ impl Registry {
         let Some(before) = latest.epoch.checked_sub(1).and_then(|epoch| self.set(epoch)).cloned() else {
             return Ok(Vec::new());
         };
+
         let mut failed = Vec::new();
         for owner in latest.members.iter().map(|member| member.owner) {
-            if self.standing(owner).probation != Probation::None
-                && before.of_owner(&owner).is_some()
-                && self.turn_counts.of(owner).missed > 0
+            let is_on_probation = self.standing(owner).probation != Probation::None;
+            let had_full_interval = before.of_owner(&owner).is_some();
+            // Leading a block ends a probation, so a member that is still on it has led none.
+            let has_missed = self.turn_counts.of(owner).missed > 0;
+            let has_failed = is_on_probation && had_full_interval && has_missed;
+            if has_failed
                 && !planted(Bug::ProbationEndless)
                 && let Some(validator) = self.validators.get(&owner)
                 && validator.status == ValidatorStatus::Active
@@ -126,6 +173,7 @@ impl Registry {
         for joins in next.iter().filter(|member| latest.of_owner(&member.owner).is_none()) {
             self.change_standing(joins.owner, entries, |standing| standing.probation = newcomers)?;
         }
+
         for leaves in latest.members.iter().filter(|member| next.iter().all(|stays| stays.owner != member.owner)) {
             let jailed = self.is_jailed(&leaves.owner);
             self.change_standing(leaves.owner, entries, |standing| {
@@ -154,15 +202,24 @@ impl Registry {
     ) -> Result<(), StorageError> {
         // Turns of the interrupted epoch are irrelevant to the new leaders.
         self.update_reputations(&mut [], entries)?;
-        let never_begun: Vec<u64> = self.sets_mut().keys().copied().filter(|epoch| *epoch > ended).collect();
-        for epoch in never_begun {
-            entries.set(EntryKey::numbered(Domain::ValidatorSet, epoch), None)?;
-            self.sets_mut().remove(&epoch);
+        self.remove_sets(|epoch| epoch > ended, entries)?;
+        self.set_protocol_version(set.version, entries)?;
+        self.replace_validators(&set, entries)?;
+
+        self.reset_admission(&set, entries)?;
+        for owner in self.standings.keys().copied().collect::<Vec<_>>() {
+            // The granted power was computed at the current price, and the owners have vouched for every member.
+            self.change_standing(owner, entries, |standing| {
+                standing.kept = KeptPrice::default();
+                standing.probation = Probation::None;
+            })?;
         }
-        if self.parameters.protocol_version != set.version {
-            self.parameters.protocol_version = set.version;
-            entries.set(EntryKey::single(Domain::Parameters), Some(self.parameters.encode().to_vec()))?;
-        }
+
+        self.put_set(set, entries)
+    }
+
+    /// Makes the members of a restart's set the only active validators.
+    fn replace_validators(&mut self, set: &ValidatorSetRecord, entries: &mut impl Entries) -> Result<(), StorageError> {
         let height = set.cutoff;
         let mut next = BTreeMap::new();
         for (owner, known) in std::mem::take(&mut self.validators) {
@@ -174,14 +231,16 @@ impl Registry {
                 entries.set(EntryKey::of(Domain::Validator, owner), None)?;
                 continue;
             }
-            let taken = |key: &[u8; 32]| set.members.iter().any(|member| member.consensus_key == *key);
+
+            let is_taken = |key: &[u8; 32]| set.members.iter().any(|member| member.consensus_key == *key);
             let status = match known.status {
                 ValidatorStatus::Active => ValidatorStatus::Inactive,
                 status => status,
             };
-            let consensus_key = known.consensus_key.filter(|key| !taken(key));
+            let consensus_key = known.consensus_key.filter(|key| !is_taken(key));
             next.insert(owner, Validator { status, consensus_key, queued_at: height, ..known });
         }
+
         for member in &set.members {
             let stake = read_stake(entries, member.owner)?;
             let staked = stake.reserved / self.parameters.stake_per_power.max(1);
@@ -194,19 +253,11 @@ impl Registry {
             };
             next.insert(member.owner, validator);
         }
+
         for (owner, validator) in &next {
             entries.set(EntryKey::of(Domain::Validator, *owner), Some(validator.encode()))?;
         }
         self.validators = next;
-        self.reset_admission(&set, entries)?;
-        for owner in self.standings.keys().copied().collect::<Vec<_>>() {
-            // The granted power was computed at the current price, and the owners have vouched for every member.
-            self.change_standing(owner, entries, |standing| {
-                (standing.kept, standing.probation) = (KeptPrice::default(), Probation::None);
-            })?;
-        }
-        entries.set(EntryKey::numbered(Domain::ValidatorSet, set.epoch), Some(set.encode()))?;
-        self.sets_mut().insert(set.epoch, Arc::new(set));
         Ok(())
     }
 }

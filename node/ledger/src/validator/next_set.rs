@@ -55,10 +55,23 @@ fn cost(old: Option<&Member>, new: Option<&Member>) -> u128 {
 
 /// True if the selected members together hold less than a third of the power, or no larger share than before.
 fn gains_no_third(before: &[Member], after: &[Member], selected: impl Fn(&Member) -> bool) -> bool {
-    let held = |members: &[Member]| -> u128 {
+    let held_by = |members: &[Member]| -> u128 {
         members.iter().filter(|member| selected(member)).map(|member| u128::from(member.power)).sum()
     };
-    !Thresholds::of(total(after)).can_halt(held(after)) || held(after) * total(before) <= held(before) * total(after)
+    let held_after = held_by(after);
+    let holds_a_third = Thresholds::of(total(after)).can_halt(held_after);
+    !holds_a_third || held_after * total(before) <= held_by(before) * total(after)
+}
+
+/// True if the change brings no single member to a third of the power (E4).
+fn limits_each_member(before: &[Member], after: &[Member]) -> bool {
+    after.iter().all(|each| gains_no_third(before, after, |member| member.owner == each.owner))
+        || planted(Bug::ThirdHeld)
+}
+
+/// True if the change does not bring the members on probation to a third of the power (E8).
+fn limits_probation(before: &[Member], after: &[Member], on_probation: &BTreeSet<Address>) -> bool {
+    gains_no_third(before, after, |member| on_probation.contains(&member.owner)) || planted(Bug::ProbationUncapped)
 }
 
 /// The kinds of changes, in the order in which they are processed.
@@ -96,18 +109,21 @@ pub(super) fn next_members(
         members.clone_from(&current.members);
     }
     let mut spent = old_total - total(&members);
-    let mut queued = Vec::new();
+
     let on_probation: BTreeSet<Address> =
         wanted.iter().filter(|change| change.on_probation).map(|change| change.owner).collect();
     wanted.sort_by_cached_key(|change| {
         (rules.repairs_first.then(|| change.kind(current)), change.queued_at, change.owner)
     });
+
+    let mut queued = Vec::new();
     for RequestedChange { owner, member, .. } in wanted {
         let position = members.iter().position(|member| member.owner == owner);
         let old = position.and_then(|position| members.get(position));
         if old == member.as_ref() {
             continue;
         }
+
         let cost = cost(old, member.as_ref());
         let mut changed = members.clone();
         match (position, member) {
@@ -116,20 +132,19 @@ pub(super) fn next_members(
             (None, Some(member)) => changed.push(member),
             (None, None) => {}
         }
+
         let new_total = total(&changed);
         let within_a_third =
             !Thresholds::of(old_total.min(new_total)).can_halt(spent + cost) || planted(Bug::ChangeUnbounded);
-        let enough = changed.len() >= members.len() || changed.len() >= MEMBERS_MIN;
-        let fits = changed.len() <= VALIDATORS_MAX && i64::try_from(new_total).is_ok();
-        let shared = || {
-            changed.iter().all(|each| gains_no_third(&members, &changed, |member| member.owner == each.owner))
-                || planted(Bug::ThirdHeld)
-        };
-        let proven = || {
-            gains_no_third(&members, &changed, |member| on_probation.contains(&member.owner))
-                || planted(Bug::ProbationUncapped)
-        };
-        if within_a_third && enough && fits && proven() && shared() {
+        let keeps_enough_members = changed.len() >= members.len() || changed.len() >= MEMBERS_MIN;
+        let is_valid_set = changed.len() <= VALIDATORS_MAX && i64::try_from(new_total).is_ok();
+        let is_allowed = within_a_third
+            && keeps_enough_members
+            && is_valid_set
+            && limits_probation(&members, &changed, &on_probation)
+            && limits_each_member(&members, &changed);
+
+        if is_allowed {
             spent += cost;
             members = changed;
         } else {

@@ -124,27 +124,31 @@ impl Validator {
 
     /// Reads the stored form.
     pub fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
-        let mut fields = Fields(bytes);
-        let mut read = || {
-            fields.version(VERSION)?;
-            let status = match fields.u8()? {
-                0 => ValidatorStatus::Inactive,
-                1 => ValidatorStatus::Active,
-                2 => ValidatorStatus::Jailed,
-                _ => return None,
-            };
-            let (granted_power, queued_at) = (fields.u64()?, fields.u64()?);
-            let (has_key, key) = (fields.u8()?, fields.take()?);
-            let consensus_key = match has_key {
-                0 => None,
-                1 => Some(key),
-                _ => return None,
-            };
-            let name = read_name(&mut fields)?;
-            fields.end()?;
-            Some(Self { name, status, consensus_key, granted_power, queued_at })
+        Self::read(Fields(bytes)).ok_or_else(|| corrupt("a validator"))
+    }
+
+    fn read(mut fields: Fields<'_>) -> Option<Self> {
+        fields.version(VERSION)?;
+        let status = match fields.u8()? {
+            0 => ValidatorStatus::Inactive,
+            1 => ValidatorStatus::Active,
+            2 => ValidatorStatus::Jailed,
+            _ => return None,
         };
-        read().ok_or_else(|| corrupt("a validator"))
+        let granted_power = fields.u64()?;
+        let queued_at = fields.u64()?;
+
+        let has_key = fields.u8()?;
+        let key = fields.take()?;
+        let consensus_key = match has_key {
+            0 => None,
+            1 => Some(key),
+            _ => return None,
+        };
+
+        let name = read_name(&mut fields)?;
+        fields.end()?;
+        Some(Self { name, status, consensus_key, granted_power, queued_at })
     }
 }
 
@@ -168,16 +172,16 @@ impl Stake {
 
     /// Reads the stored form.
     pub fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
-        let mut fields = Fields(bytes);
-        let mut read = || {
-            fields.version(VERSION)?;
-            let mut stake = Self { reserved: fields.u64()?, unbonding: Vec::new() };
-            while fields.end().is_none() {
-                stake.unbonding.push(Unbonding { epoch: fields.u64()?, amount: fields.u64()? });
-            }
-            Some(stake)
-        };
-        read().ok_or_else(|| corrupt("a stake"))
+        Self::read(Fields(bytes)).ok_or_else(|| corrupt("a stake"))
+    }
+
+    fn read(mut fields: Fields<'_>) -> Option<Self> {
+        fields.version(VERSION)?;
+        let mut stake = Self { reserved: fields.u64()?, unbonding: Vec::new() };
+        while fields.end().is_none() {
+            stake.unbonding.push(Unbonding { epoch: fields.u64()?, amount: fields.u64()? });
+        }
+        Some(stake)
     }
 }
 
@@ -196,12 +200,13 @@ impl Member {
 
     /// Reads the stored form.
     pub(crate) fn read(fields: &mut Fields<'_>) -> Option<Self> {
-        let (owner, consensus_key) = (Address(fields.take()?), fields.take()?);
+        let owner = Address(fields.take()?);
+        let consensus_key = fields.take()?;
         let power = fields.u64()?;
         let reputation = Reputation::new(fields.u16()?)?;
         let turns = Turns { led: fields.u64()?, missed: fields.u64()? };
-        let (conduct, name) = (LeaderRecord { reputation, turns }, read_name(fields)?);
-        Some(Self { owner, name, consensus_key, power, conduct })
+        let name = read_name(fields)?;
+        Some(Self { owner, name, consensus_key, power, conduct: LeaderRecord { reputation, turns } })
     }
 }
 
@@ -252,16 +257,19 @@ impl ValidatorSetRecord {
 
     /// Reads the stored form.
     pub fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
-        let mut fields = Fields(bytes);
-        let mut read = || {
-            fields.version(VERSION)?;
-            let (epoch, cutoff, version) = (fields.u64()?, fields.u64()?, fields.u32()?);
-            let mut set = Self { epoch, cutoff, version, members: Vec::new() };
-            while fields.end().is_none() {
-                set.members.push(Member::read(&mut fields)?);
-            }
-            Some(set)
-        };
-        read().ok_or_else(|| corrupt("a validator set"))
+        Self::read(Fields(bytes)).ok_or_else(|| corrupt("a validator set"))
+    }
+
+    fn read(mut fields: Fields<'_>) -> Option<Self> {
+        fields.version(VERSION)?;
+        let epoch = fields.u64()?;
+        let cutoff = fields.u64()?;
+        let version = fields.u32()?;
+
+        let mut members = Vec::new();
+        while fields.end().is_none() {
+            members.push(Member::read(&mut fields)?);
+        }
+        Some(Self { epoch, cutoff, version, members })
     }
 }

@@ -34,6 +34,10 @@ pub const RECENT_BLOCKS: u64 = 100;
 /// The cost of reading the stakes of all registered validators, in signature checks.
 const STAKE_SCAN_COST_CHECKS: u32 = 16;
 
+/// The signature checks of a key proof, and of the two votes of an equivocation.
+const KEY_PROOF_CHECKS: u32 = 1;
+const EVIDENCE_CHECKS: u32 = 2;
+
 /// Why an operation has no effect.
 #[derive(Debug)]
 pub enum OperationError {
@@ -179,6 +183,7 @@ impl Registry {
             registry.put(member.owner, validator, entries)?;
             members.push(member);
         }
+
         let version = parameters.protocol_version;
         let set = ValidatorSetRecord { epoch: 0, cutoff: 0, version, members };
         entries.set(EntryKey::numbered(Domain::ValidatorSet, 0), Some(set.encode()))?;
@@ -193,9 +198,11 @@ impl Registry {
         genesis: &Parameters,
         entries: impl Iterator<Item = Result<(EntryKey, Vec<u8>), StorageError>>,
     ) -> Result<Self, StorageError> {
-        let (mut registry, mut parameters) = (Self::empty(genesis), None);
+        let mut registry = Self::empty(genesis);
+        let mut parameters = None;
         let Self { validators, standings, sets, approvals, ballots, policy, capacity, signals, turn_counts, .. } =
             &mut registry;
+
         for entry in entries {
             let (key, value) = entry?;
             let owner = Address(key.id());
@@ -227,6 +234,7 @@ impl Registry {
                 _ => {}
             }
         }
+
         registry.parameters = parameters.ok_or_else(|| missing("parameters"))?;
         registry.latest()?;
         Ok(registry)
@@ -265,14 +273,16 @@ impl Registry {
 
     /// True if a retained set has this key for another owner.
     fn has_voted_for_other(&self, key: &[u8; 32], owner: Address) -> bool {
-        let index = self.key_owners.get_or_init(|| {
-            let mut index = BTreeMap::<_, BTreeSet<_>>::new();
-            for member in self.sets.values().flat_map(|set| &set.members) {
-                index.entry(member.consensus_key).or_default().insert(member.owner);
-            }
-            index
-        });
-        index.get(key).into_iter().flatten().any(|other| *other != owner)
+        let index = self.key_owners.get_or_init(|| self.index_key_owners());
+        index.get(key).is_some_and(|owners| owners.iter().any(|other| *other != owner))
+    }
+
+    fn index_key_owners(&self) -> BTreeMap<[u8; 32], BTreeSet<Address>> {
+        let mut index = BTreeMap::<_, BTreeSet<_>>::new();
+        for member in self.sets.values().flat_map(|set| &set.members) {
+            index.entry(member.consensus_key).or_default().insert(member.owner);
+        }
+        index
     }
 
     fn member(&self, epoch: u64, index: u16) -> Option<&Member> {
@@ -372,8 +382,9 @@ impl Registry {
         checks: u32,
         turn: &mut OperationContext<'_, E>,
     ) -> Result<(), Failure> {
-        let shares = turn.rules.shares_proof_checks && !planted(Bug::ProofChecksShared);
-        turn.proof_checks.count(sender.filter(|sender| shares && self.is_privileged(*sender)), checks)
+        let has_own_shares = turn.rules.shares_proof_checks && !planted(Bug::ProofChecksShared);
+        let share_owner = sender.filter(|sender| has_own_shares && self.is_privileged(*sender));
+        turn.proof_checks.count(share_owner, checks)
     }
 
     fn register<E: Entries>(
@@ -388,6 +399,7 @@ impl Registry {
         if self.running_members()?.any(|member| member.name == name) {
             return Err(Failure::NameTaken.into());
         }
+
         let stake = read_stake(turn.entries, owner)?;
         let displaced = self.registration_to_displace(owner, name, &stake, turn)?;
         let validator = Validator {
@@ -400,6 +412,7 @@ impl Registry {
         if self.power(owner, &validator, &stake) == 0 {
             return Err(Failure::InsufficientStake.into());
         }
+
         if let Some(idle) = displaced {
             self.remove(idle, turn.entries)?;
             turn.notes.displaced = displaced;
@@ -427,25 +440,32 @@ impl Registry {
         if !turn.rules.idle_gives_way {
             return Err(failure.into());
         }
-        let mut conflicting = self.validators.iter().filter(|(other, validator)| {
-            (failure == Failure::RegistryFull || is_named(validator)) && !self.is_approved(**other)
-        });
+
+        // If the registry is full, removing any validator makes room. Otherwise, only the one with the name does.
+        let is_full = failure == Failure::RegistryFull;
+        let mut conflicting = self
+            .validators
+            .iter()
+            .filter(|(other, validator)| (is_full || is_named(validator)) && !self.is_approved(**other));
         if self.is_approved(owner) {
             let running: BTreeSet<Address> = self.running_members()?.map(|member| member.owner).collect();
-            let outside = conflicting.find(|(other, _)| !running.contains(other));
-            return outside.map(|(other, _)| Some(*other)).ok_or_else(|| failure.into());
+            let (outside, _) = conflicting.find(|(other, _)| !running.contains(other)).ok_or(failure)?;
+            return Ok(Some(*outside));
         }
-        if failure == Failure::RegistryFull {
+
+        if is_full {
             self.count_checks(None, STAKE_SCAN_COST_CHECKS, turn)?;
         }
         let mut poorest = None;
+        let mut least_reserved = stake.reserved;
         for (&idle, _) in conflicting.filter(|(_, validator)| validator.consensus_key.is_none()) {
             let reserved = read_stake(turn.entries, idle)?.reserved;
-            if reserved < poorest.map_or(stake.reserved, |(least, _)| least) {
-                poorest = Some((reserved, idle));
+            if reserved < least_reserved {
+                poorest = Some(idle);
+                least_reserved = reserved;
             }
         }
-        poorest.map(|(_, idle)| Some(idle)).ok_or_else(|| failure.into())
+        Ok(Some(poorest.ok_or(failure)?))
     }
 
     /// Returns the members of the two latest sets, which cover the current epoch and the next one, if chosen.
@@ -461,8 +481,8 @@ impl Registry {
         turn: &mut OperationContext<'_, E>,
     ) -> Result<(), OperationError> {
         let validator = self.validator(owner)?;
-        let votes = self.running_members()?.any(|member| member.owner == owner);
-        if validator.status == ValidatorStatus::Active || votes {
+        let is_member = self.running_members()?.any(|member| member.owner == owner);
+        if validator.status == ValidatorStatus::Active || is_member {
             return Err(Failure::StillValidating.into());
         }
         Ok(self.remove(owner, turn.entries)?)
@@ -477,26 +497,30 @@ impl Registry {
     ) -> Result<(), OperationError> {
         let validator = self.validator(owner)?.clone();
         let key = proof.public_key;
-        let taken = self.validators.iter().any(|(other, known)| *other != owner && known.consensus_key == Some(key));
-        if taken || self.has_voted_for_other(&key, owner) {
+
+        let is_taken = self.validators.iter().any(|(other, known)| *other != owner && known.consensus_key == Some(key));
+        if is_taken || self.has_voted_for_other(&key, owner) {
             return Err(Failure::KeyInUse.into());
         }
         if turn.entries.get(&EntryKey::new(Domain::Punished, key))?.is_some() {
             return Err(Failure::Jailed.into());
         }
-        if self.power(owner, &validator, &read_stake(turn.entries, owner)?) == 0 {
+        let stake = read_stake(turn.entries, owner)?;
+        if self.power(owner, &validator, &stake) == 0 {
             return Err(Failure::InsufficientStake.into());
         }
+
         let signs_genesis = proof.height == 0 && proof.block == (turn.domain)(Epoch(0));
-        if !(signs_genesis && turn.rules.accepts_genesis_proofs)
-            && (turn.recent_block)(proof.height) != Some(proof.block)
-        {
+        let is_fresh = (signs_genesis && turn.rules.accepts_genesis_proofs)
+            || (turn.recent_block)(proof.height) == Some(proof.block);
+        if !is_fresh {
             return Err(Failure::StaleKeyProof.into());
         }
-        self.count_checks(Some(owner), 1, turn)?;
+        self.count_checks(Some(owner), KEY_PROOF_CHECKS, turn)?;
         if !proof.is_valid_by(owner, turn.verify) {
             return Err(Failure::InvalidKeyProof.into());
         }
+
         if planted(Bug::RotationTooEarly) {
             self.rotate_at_once(owner, key);
         }
@@ -521,30 +545,35 @@ impl Registry {
         money: &mut StakeTotals,
         turn: &mut OperationContext<'_, E>,
     ) -> Result<(), OperationError> {
-        let epoch = evidence.first.0.epoch.0;
+        let (first_vote, _) = &evidence.first;
+        let epoch = first_vote.epoch.0;
         let set = self.sets.get(&epoch).ok_or(Failure::EvidenceOutOfRange)?;
         let member = set.members.iter().find(|member| member.consensus_key == evidence.public_key);
         let owner = member.ok_or(Failure::InvalidEvidence)?.owner;
+
         let punished = EntryKey::new(Domain::Punished, evidence.public_key);
         if turn.entries.get(&punished)?.is_some() {
             return Err(Failure::AlreadyPunished.into());
         }
-        self.count_checks(reporter, 2, turn)?;
-        if !evidence.is_valid_by((turn.domain)(evidence.first.0.epoch), turn.verify) {
+        self.count_checks(reporter, EVIDENCE_CHECKS, turn)?;
+        if !evidence.is_valid_by((turn.domain)(first_vote.epoch), turn.verify) {
             return Err(Failure::InvalidEvidence.into());
         }
         if !self.may_jail(owner)? {
             tracing::error!(%owner, epoch, "equivocating validator not jailed: a third of the power would be jailed");
             return Err(Failure::JailingStopped.into());
         }
+
         let mut stake = read_stake(turn.entries, owner)?;
         let reserved = stake.reserved;
         let taken = slash(&mut stake, self.parameters.slash_per_mille);
         turn.notes.slashed_reserved = reserved - stake.reserved;
         let kept = if planted(Bug::SlashedLost) { 0 } else { taken };
-        let sums = money.staked.checked_sub(taken).zip(money.slashed.checked_add(kept));
-        (money.staked, money.slashed) = sums.ok_or_else(exceeded)?;
+        let staked = money.staked.checked_sub(taken).ok_or_else(exceeded)?;
+        let slashed = money.slashed.checked_add(kept).ok_or_else(exceeded)?;
+        *money = StakeTotals { staked, slashed };
         write_stake(turn.entries, owner, &stake)?;
+
         turn.entries.set(punished, Some(turn.height.to_be_bytes().to_vec()))?;
         if let Some(validator) = self.validators.get(&owner) {
             let jailed = Validator { status: ValidatorStatus::Jailed, queued_at: turn.height, ..validator.clone() };

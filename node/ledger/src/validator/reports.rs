@@ -41,14 +41,17 @@ impl Registry {
         let ConflictingVotes { first, second } = equivocation;
         let evidence =
             Equivocation { public_key, first: (first.vote, first.signature), second: (second.vote, second.signature) };
+
         let before = money.slashed;
         let failure = match self.report(&evidence, None, money, turn) {
             Ok(()) => None,
             Err(OperationError::Failed(failure)) => Some(failure),
             Err(OperationError::Storage(error)) => return Err(error),
         };
+
         let reported = EntryKey::new(Domain::Reported, public_key);
         turn.entries.set(reported, failure.is_some().then(|| epoch.to_be_bytes().to_vec()))?;
+
         let slashed = money.slashed.saturating_sub(before);
         let slashed_reserved = std::mem::take(turn.notes).slashed_reserved;
         Ok(Some(Report { owner, consensus_key: public_key, slashed, slashed_reserved, failure }))

@@ -31,21 +31,25 @@ pub struct LeaderRecord {
 #[derive(Clone, Debug, Default)]
 pub(super) struct TurnCounts {
     turns: BTreeMap<Address, Turns>,
-    /// Epoch and view of the block executed last.
-    last: (u64, u64),
+    /// Epoch of the block executed last.
+    last_epoch: u64,
+    /// Its view.
+    last_view: u64,
     /// The cached leader schedule for the epoch of the last executed block.
     leaders: Option<(u64, ValidatorSet)>,
 }
 
 /// Two numbers, big-endian.
-fn encode((first, second): (u64, u64)) -> Vec<u8> {
+fn encode(first: u64, second: u64) -> Vec<u8> {
     [first.to_be_bytes(), second.to_be_bytes()].concat()
 }
 
 fn decode(bytes: &[u8]) -> Option<(u64, u64)> {
     let mut fields = Fields(bytes);
-    let both = (fields.u64()?, fields.u64()?);
-    fields.end().map(|()| both)
+    let first = fields.u64()?;
+    let second = fields.u64()?;
+    fields.end()?;
+    Some((first, second))
 }
 
 /// Reads the turns of an owner since the last cut-off, as stored.
@@ -63,7 +67,7 @@ impl TurnCounts {
 
     /// Loads the stored entry of [`Domain::LastView`].
     pub(super) fn load_last(&mut self, value: &[u8]) -> Result<(), StorageError> {
-        self.last = decode(value).ok_or_else(|| corrupt("the last view"))?;
+        (self.last_epoch, self.last_view) = decode(value).ok_or_else(|| corrupt("the last view"))?;
         Ok(())
     }
 
@@ -72,43 +76,44 @@ impl TurnCounts {
         self.turns.get(&owner).copied().unwrap_or_default()
     }
 
-    fn count(
-        &mut self,
-        owner: Address,
-        (led, missed): (u64, u64),
-        entries: &mut impl Entries,
-    ) -> Result<(), StorageError> {
+    fn count(&mut self, owner: Address, more: Turns, entries: &mut impl Entries) -> Result<(), StorageError> {
         let turns = self.turns.entry(owner).or_default();
-        turns.led = turns.led.saturating_add(led);
-        turns.missed = turns.missed.saturating_add(missed);
-        entries.set(EntryKey::of(Domain::Turns, owner), Some(encode((turns.led, turns.missed))))
+        turns.led = turns.led.saturating_add(more.led);
+        turns.missed = turns.missed.saturating_add(more.missed);
+        entries.set(EntryKey::of(Domain::Turns, owner), Some(encode(turns.led, turns.missed)))
     }
 }
 
 impl Registry {
     /// Counts the turns since the last executed block. Returns the number of views skipped between the two blocks.
     pub fn note_turns(&mut self, block: &Block, entries: &mut impl Entries) -> Result<u64, StorageError> {
-        let (epoch, view) = (block.epoch.0, block.view);
+        let epoch = block.epoch.0;
+        let view = block.view;
         // Test ledgers may have no validators, and therefore no leaders.
         let Some(set) = self.set(epoch).filter(|set| !set.members.is_empty()).cloned() else { return Ok(0) };
         let counts = &mut self.turn_counts;
         let leaders = match counts.leaders.take() {
-            Some((of, leaders)) if of == epoch => leaders,
+            Some((cached_epoch, leaders)) if cached_epoch == epoch => leaders,
             _ => set.validator_set()?,
         };
-        let after = if counts.last.0 == epoch { View(counts.last.1) } else { View(0) };
+
+        let after = if counts.last_epoch == epoch { View(counts.last_view) } else { View(0) };
         for (member, missed) in set.members.iter().zip(leaders.turns_between(after, view)) {
             if missed > 0 {
-                counts.count(member.owner, (0, missed), entries)?;
+                counts.count(member.owner, Turns { led: 0, missed }, entries)?;
             }
         }
         let proposer = set.members.get(usize::from(block.proposer.0));
         if let Some(proposer) = proposer {
-            counts.count(proposer.owner, (1, 0), entries)?;
+            counts.count(proposer.owner, Turns { led: 1, missed: 0 }, entries)?;
         }
-        counts.last = (epoch, view.0);
+
+        counts.last_epoch = epoch;
+        counts.last_view = view.0;
         counts.leaders = Some((epoch, leaders));
-        entries.set(EntryKey::single(Domain::LastView), Some(encode(counts.last)))?;
+        entries.set(EntryKey::single(Domain::LastView), Some(encode(epoch, view.0)))?;
+
+        // Leading a finalized block ends a probation (E8).
         if let Some(proposer) = proposer {
             self.change_standing(proposer.owner, entries, |standing| standing.probation = Probation::None)?;
         }

@@ -13,6 +13,9 @@ use crate::stored::StorageError;
 /// Maximum number of parts of one stake that unbond at the same time. Bounds the size of a stake.
 const UNBONDING_MAX: usize = 32;
 
+/// The whole stake, in the unit of the slashing rate.
+const PER_MILLE: u16 = 1_000;
+
 impl Registry {
     pub(super) fn reserve<E: Entries>(
         &self,
@@ -24,11 +27,14 @@ impl Registry {
     ) -> Result<(), OperationError> {
         let mut stake = read_stake(turn.entries, owner)?;
         let mature = take_mature(&mut stake, self.latest()?.epoch, self.bound_stake(owner, turn.rules)?);
+
         let available = balance.checked_add(mature).ok_or_else(exceeded)?;
         let rest = available.checked_sub(amount).ok_or(Failure::InsufficientBalance)?;
         stake.reserved = stake.reserved.checked_add(amount).ok_or_else(exceeded)?;
         let staked = money.staked.checked_sub(mature).and_then(|staked| staked.checked_add(amount));
-        (*balance, money.staked) = (rest, staked.ok_or_else(exceeded)?);
+
+        money.staked = staked.ok_or_else(exceeded)?;
+        *balance = rest;
         write_stake(turn.entries, owner, &stake)
     }
 
@@ -43,6 +49,7 @@ impl Registry {
         let mut stake = read_stake(turn.entries, owner)?;
         let latest = self.latest()?;
         let mature = take_mature(&mut stake, latest.epoch, self.bound_stake(owner, turn.rules)?);
+
         stake.reserved = stake.reserved.checked_sub(amount).ok_or(Failure::InsufficientStake)?;
         if let Some(validator) = self.validators.get(&owner)
             && amount > 0
@@ -51,23 +58,18 @@ impl Registry {
             // A registration without power would occupy a name and a registry slot for free.
             return Err(Failure::StakeInUse.into());
         }
+
         if amount > 0 {
             // The stake still counts in the latest set, so its unbonding period starts in the following epoch.
             let epoch = latest.epoch.saturating_add(1).saturating_add(self.parameters.unbonding_epochs.into());
-            match stake.unbonding.last_mut() {
-                Some(last) if last.epoch >= epoch => {
-                    last.amount = last.amount.checked_add(amount).ok_or_else(exceeded)?;
-                }
-                _ => stake.unbonding.push(Unbonding { epoch, amount }),
-            }
-            if stake.unbonding.len() > UNBONDING_MAX {
-                return Err(Failure::TooManyReleases.into());
-            }
+            start_unbonding(&mut stake, Unbonding { epoch, amount })?;
             turn.notes.matures = Some(epoch);
         }
+
         let paid = if planted(Bug::ReleasePaidTwice) { mature + amount } else { mature };
-        let paid = balance.checked_add(paid).zip(money.staked.checked_sub(mature));
-        (*balance, money.staked) = paid.ok_or_else(exceeded)?;
+        let new_balance = balance.checked_add(paid).ok_or_else(exceeded)?;
+        money.staked = money.staked.checked_sub(mature).ok_or_else(exceeded)?;
+        *balance = new_balance;
         write_stake(turn.entries, owner, &stake)
     }
 
@@ -101,6 +103,21 @@ pub(super) fn write_stake(entries: &mut impl Entries, owner: Address, stake: &St
     Ok(entries.set(EntryKey::of(Domain::Stake, owner), value)?)
 }
 
+/// Adds a released part to a stake. It joins the last part if that one matures no earlier.
+fn start_unbonding(stake: &mut Stake, part: Unbonding) -> Result<(), OperationError> {
+    match stake.unbonding.last_mut() {
+        Some(last) if last.epoch >= part.epoch => {
+            last.amount = last.amount.checked_add(part.amount).ok_or_else(exceeded)?;
+        }
+        _ => stake.unbonding.push(part),
+    }
+
+    if stake.unbonding.len() > UNBONDING_MAX {
+        return Err(Failure::TooManyReleases.into());
+    }
+    Ok(())
+}
+
 /// Withdraws the stake that has unbonded by `epoch`, but leaves at least `bound`.
 fn take_mature(stake: &mut Stake, epoch: u64, bound: u64) -> u64 {
     let free = stake.total().saturating_sub(bound);
@@ -118,8 +135,14 @@ fn take_mature(stake: &mut Stake, epoch: u64, bound: u64) -> u64 {
 /// Slashes `per_mille` thousandths of every part, rounded down, and returns the total.
 pub(super) fn slash(stake: &mut Stake, per_mille: u16) -> u64 {
     let before = stake.total();
-    let keep = |amount: u64| amount - (u128::from(amount) * u128::from(per_mille.min(1_000)) / 1_000) as u64;
-    stake.reserved = keep(stake.reserved);
-    stake.unbonding.iter_mut().for_each(|part| part.amount = keep(part.amount));
+    stake.reserved = after_slashing(stake.reserved, per_mille);
+    for part in &mut stake.unbonding {
+        part.amount = after_slashing(part.amount, per_mille);
+    }
     before - stake.total()
+}
+
+fn after_slashing(amount: u64, per_mille: u16) -> u64 {
+    let slashed = u128::from(amount) * u128::from(per_mille.min(PER_MILLE)) / u128::from(PER_MILLE);
+    amount - slashed as u64
 }

@@ -74,14 +74,21 @@ impl Standing {
 
     /// Reads the stored form.
     pub fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
-        let mut fields = Fields(bytes);
-        let mut read = || {
-            fields.version(VERSION)?;
-            let probation = *[Probation::None, Probation::Serving, Probation::Failed].get(usize::from(fields.u8()?))?;
-            let (power_limit, kept) = (fields.u64()?, KeptPrice { stake: fields.u64()?, power: fields.u64()? });
-            fields.end().map(|()| Self { power_limit, probation, kept })
+        Self::read(Fields(bytes)).ok_or_else(|| corrupt("an owner's standing"))
+    }
+
+    fn read(mut fields: Fields<'_>) -> Option<Self> {
+        fields.version(VERSION)?;
+        let probation = match fields.u8()? {
+            0 => Probation::None,
+            1 => Probation::Serving,
+            2 => Probation::Failed,
+            _ => return None,
         };
-        read().ok_or_else(|| corrupt("an owner's standing"))
+        let power_limit = fields.u64()?;
+        let kept = KeptPrice { stake: fields.u64()?, power: fields.u64()? };
+        fields.end()?;
+        Some(Self { power_limit, probation, kept })
     }
 }
 
@@ -103,6 +110,7 @@ impl Registry {
         if standing == self.standing(owner) {
             return Ok(());
         }
+
         let key = EntryKey::of(Domain::Standing, owner);
         if standing == Standing::default() {
             self.standings.remove(&owner);

@@ -40,14 +40,17 @@ impl Registry {
         members.iter().filter(supports).map(|member| u128::from(member.power)).sum()
     }
 
+    fn has_quorum_for(&self, members: &[Member], version: u32) -> bool {
+        let total: u128 = members.iter().map(|member| u128::from(member.power)).sum();
+        Thresholds::of(total).is_quorum(self.signalling(members, version))
+    }
+
     pub(super) fn next_version(&self, ending: &ValidatorSetRecord, beginning: &[Member]) -> u32 {
-        let has_quorum = |members: &[Member], version: u32| {
-            let total: u128 = members.iter().map(|member| u128::from(member.power)).sum();
-            Thresholds::of(total).is_quorum(self.signalling(members, version))
-        };
         // A signal may be any number. The highest version with a quorum is always one that was signaled.
-        let named = self.signals.values().copied().filter(|version| *version > ending.version);
-        let agreed = named.filter(|version| has_quorum(&ending.members, *version) && has_quorum(beginning, *version));
+        let signaled = self.signals.values().copied().filter(|version| *version > ending.version);
+        let agreed = signaled.filter(|&version| {
+            self.has_quorum_for(&ending.members, version) && self.has_quorum_for(beginning, version)
+        });
         agreed.max().unwrap_or(ending.version)
     }
 

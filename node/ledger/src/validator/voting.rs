@@ -21,6 +21,10 @@ use crate::stored::{Fields, StorageError};
 
 const VERSION: u8 = 1;
 
+/// The flags in the stored form of [`Ballots`].
+const HAS_POLICY: u8 = 1;
+const HAS_CAPACITY: u8 = 2;
+
 /// Maximum number of pending approvals of one voter. Bounds the state and the work of a cut-off.
 const APPROVALS_MAX: usize = 16;
 
@@ -38,7 +42,10 @@ pub struct Ballots {
 impl Ballots {
     /// The stored form: a version byte, 1 for a policy plus 2 for a capacity, those values, then each owner and limit.
     fn encode(&self) -> Vec<u8> {
-        let mut bytes = vec![VERSION, u8::from(self.policy.is_some()) | u8::from(self.capacity.is_some()) << 1];
+        let policy_flag = if self.policy.is_some() { HAS_POLICY } else { 0 };
+        let capacity_flag = if self.capacity.is_some() { HAS_CAPACITY } else { 0 };
+
+        let mut bytes = vec![VERSION, policy_flag | capacity_flag];
         bytes.extend(self.policy.iter().flat_map(Policy::encode));
         bytes.extend(self.capacity.iter().flat_map(Capacity::encode));
         for (owner, limit) in &self.approvals {
@@ -50,19 +57,20 @@ impl Ballots {
 
     /// Reads the stored form.
     pub fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
-        let mut fields = Fields(bytes);
-        let mut read = || {
-            fields.version(VERSION)?;
-            let subjects = fields.u8().filter(|bits| *bits < 4)?;
-            let policy = if subjects & 1 == 0 { None } else { Some(Policy::decode(&fields.take()?)?) };
-            let capacity = if subjects & 2 == 0 { None } else { Some(Capacity::decode(&fields.take()?)?) };
-            let mut approvals = Vec::new();
-            while fields.end().is_none() {
-                approvals.push((Address(fields.take()?), fields.u64()?));
-            }
-            Some(Self { policy, capacity, approvals })
-        };
-        read().ok_or_else(|| corrupt("an owner's ballots"))
+        Self::read(Fields(bytes)).ok_or_else(|| corrupt("an owner's ballots"))
+    }
+
+    fn read(mut fields: Fields<'_>) -> Option<Self> {
+        fields.version(VERSION)?;
+        let flags = fields.u8().filter(|flags| *flags <= (HAS_POLICY | HAS_CAPACITY))?;
+        let policy = if flags & HAS_POLICY == 0 { None } else { Some(Policy::decode(&fields.take()?)?) };
+        let capacity = if flags & HAS_CAPACITY == 0 { None } else { Some(Capacity::decode(&fields.take()?)?) };
+
+        let mut approvals = Vec::new();
+        while fields.end().is_none() {
+            approvals.push((Address(fields.take()?), fields.u64()?));
+        }
+        Some(Self { policy, capacity, approvals })
     }
 }
 
@@ -95,6 +103,7 @@ impl Registry {
         if self.latest()?.of_owner(&voter).is_none() {
             return Err(Failure::NotAValidator.into());
         }
+
         let mut ballots = self.ballots.get(&voter).cloned().unwrap_or_default();
         if let Some(capacity) = capacity {
             ballots.capacity = (capacity != self.capacity).then_some(capacity);
@@ -109,9 +118,11 @@ impl Registry {
                 if power_max != self.standing(owner).power_limit {
                     ballots.approvals.push((owner, power_max));
                 }
-                ballots.approvals.drain(..ballots.approvals.len().saturating_sub(APPROVALS_MAX));
+                let surplus = ballots.approvals.len().saturating_sub(APPROVALS_MAX);
+                ballots.approvals.drain(..surplus);
             }
         }
+
         Ok(self.put_ballots(voter, ballots, entries)?)
     }
 
@@ -152,6 +163,18 @@ impl Registry {
         })
     }
 
+    /// Returns the owners and power limits that have enough votes, in ascending order.
+    fn agreed_limits(&self, latest: &ValidatorSetRecord) -> Vec<(Address, u64)> {
+        let mut voters = BTreeMap::<(Address, u64), Vec<Address>>::new();
+        for (voter, ballots) in &self.ballots {
+            for approval in &ballots.approvals {
+                voters.entry(*approval).or_default().push(*voter);
+            }
+        }
+        voters.retain(|_, voters| is_supermajority(latest, voters.iter()));
+        voters.into_keys().collect()
+    }
+
     /// Adopts the capacity, the policy and the power limits that have enough votes, and returns those limits.
     pub(super) fn adopt_ballots(
         &mut self,
@@ -162,19 +185,18 @@ impl Registry {
         if let Some(capacity) = capacity {
             self.set_capacity(capacity, entries)?;
         }
+
         let policy = self.agreed(latest, |ballots| ballots.policy);
         if let Some(policy) = policy {
             self.set_policy(policy, latest, entries)?;
         }
-        let mut voters = BTreeMap::<(Address, u64), Vec<Address>>::new();
-        for (voter, ballots) in &self.ballots {
-            ballots.approvals.iter().for_each(|approval| voters.entry(*approval).or_default().push(*voter));
-        }
-        voters.retain(|_, voters| is_supermajority(latest, voters.iter()));
-        let limits: Vec<(Address, u64)> = voters.into_keys().collect();
+
+        let limits = self.agreed_limits(latest);
         for &(owner, limit) in &limits {
             self.change_standing(owner, entries, |standing| standing.power_limit = limit)?;
         }
+
+        // Delete the votes on the subjects that are now decided, and all votes of owners outside the set.
         self.change_ballots(entries, |voter, ballots| {
             let is_member = latest.of_owner(&voter).is_some();
             ballots.policy = ballots.policy.filter(|_| is_member && policy.is_none());
@@ -200,7 +222,8 @@ impl Registry {
         entries: &mut impl Entries,
     ) -> Result<(), StorageError> {
         let before = std::mem::replace(&mut self.policy, policy);
-        entries.set(EntryKey::single(Domain::Policy), (!policy.is_default()).then(|| policy.encode().to_vec()))?;
+        let stored = (!policy.is_default()).then(|| policy.encode().to_vec());
+        entries.set(EntryKey::single(Domain::Policy), stored)?;
         if before.admission == policy.admission { Ok(()) } else { self.reset_admission(set, entries) }
     }
 
@@ -231,6 +254,7 @@ impl Registry {
         if self.latest()?.of_owner(&owner).is_none() {
             return Err(Failure::NotAValidator.into());
         }
+
         if parameters.protocol_version != self.parameters.protocol_version {
             // Owners cannot know which versions nodes support, so the nodes signal it themselves (P1).
             return Err(Failure::ProtocolVersionSignalled.into());
@@ -242,6 +266,7 @@ impl Registry {
         if rules.keeps_unbonding && parameters.unbonding_epochs < self.unbonding_min {
             return Err(Failure::UnbondingTooShort.into());
         }
+
         entries.set(EntryKey::of(Domain::Approval, owner), Some(parameters.encode().to_vec()))?;
         self.approvals.insert(owner, *parameters);
         Ok(())
@@ -274,6 +299,7 @@ impl Registry {
             approved.protocol_version = protocol_version;
             approved.unbonding_epochs = approved.unbonding_epochs.max(unbonding_min);
         }
+
         let adopted = self.approvals.values().copied().find(|wanted| {
             let approving = self.approvals.iter().filter(|(_, approved)| *approved == wanted);
             is_supermajority(latest, approving.map(|(owner, _)| owner))
@@ -285,8 +311,9 @@ impl Registry {
             entries.set(EntryKey::single(Domain::Parameters), Some(parameters.encode().to_vec()))?;
             self.parameters = parameters;
         }
-        let done = |owner: &Address| adopted.is_some() || latest.of_owner(owner).is_none();
-        let settled: Vec<Address> = self.approvals.keys().copied().filter(done).collect();
+
+        let is_settled = |owner: &Address| adopted.is_some() || latest.of_owner(owner).is_none();
+        let settled: Vec<Address> = self.approvals.keys().copied().filter(is_settled).collect();
         for owner in settled {
             entries.set(EntryKey::of(Domain::Approval, owner), None)?;
             self.approvals.remove(&owner);
