@@ -13,10 +13,10 @@ use bytes::Bytes;
 
 use super::backlog::Route;
 use super::metrics::TransactionMetrics;
+use super::outcome::{self, Finding, Seen};
 use super::pending::{self, PendingSet};
 use super::rejection::Rejection;
 use super::signatures::{Item, SignatureChecker};
-use super::standing::{self, Finding, Seen};
 use crate::state::{Account, LedgerReader};
 use crate::storage::StorageError;
 
@@ -73,6 +73,13 @@ struct Candidate<'a> {
     transaction: AnyTransaction<'a>,
 }
 
+impl Candidate<'_> {
+    /// Pending transactions are already verified. Only in format 1 does the same ID imply the same signature.
+    fn is_verified(&self, pending: &PendingSet) -> bool {
+        self.transaction.envelope.is_none() && pending.contains(&self.validated.id)
+    }
+}
+
 /// The chain's minimum fee during one round.
 struct MinimumFee<'a> {
     ledger: &'a LedgerReader,
@@ -87,6 +94,7 @@ impl MinimumFee<'_> {
         if let AnyAction::Transfer { .. } | AnyAction::Atomic { .. } = transaction.action {
             return Ok(false);
         }
+
         if self.members.is_none() {
             let members = self.ledger.validator_set(None)?.into_iter().flat_map(|set| set.members);
             self.members = Some(members.map(|member| member.owner).collect());
@@ -122,44 +130,34 @@ impl Checks<'_> {
         signatures: &SignatureChecker,
     ) -> Vec<Verdict> {
         let mut verdicts = vec![Verdict::Refused(Rejection::Unavailable); round.len()];
-        let mut set_verdict = |place: usize, verdict| {
-            if let Some(entry) = verdicts.get_mut(place) {
-                *entry = verdict;
-            }
-        };
         let mut candidates = Vec::with_capacity(round.len());
         for (place, bytes) in round.iter().enumerate() {
             match self.decode(place, bytes) {
                 Ok(candidate) => candidates.push(candidate),
-                Err(rejection) => set_verdict(place, Verdict::Refused(rejection)),
+                Err(rejection) => verdicts[place] = Verdict::Refused(rejection),
             }
         }
+
         match self.check_state(&candidates) {
             Ok(states) => {
-                let mut states = states.into_iter();
-                candidates.retain(|candidate| {
-                    let state = states.next().unwrap_or(Verdict::Refused(Rejection::Unavailable));
-                    let passes = matches!(state, Verdict::Validated(..));
-                    set_verdict(candidate.place, state);
-                    passes
-                });
+                for (candidate, state) in candidates.iter().zip(states) {
+                    verdicts[candidate.place] = state;
+                }
             }
-            Err(error) => {
-                tracing::error!(%error, "admission cannot read the ledger");
-                candidates.clear();
-            }
+            Err(error) => tracing::error!(%error, "admission cannot read the ledger"),
         }
-        // Pending transactions are already verified. Only in format 1 does the same ID imply the same signature.
+        candidates.retain(|candidate| matches!(verdicts[candidate.place], Verdict::Validated(..)));
+
         let known = pending::lock(pending);
-        candidates
-            .retain(|candidate| candidate.transaction.envelope.is_some() || !known.contains(&candidate.validated.id));
+        candidates.retain(|candidate| !candidate.is_verified(&known));
         drop(known);
+
         for place in self.forged(&candidates, signatures) {
-            set_verdict(place, Verdict::Refused(Rejection::InvalidSignature));
+            verdicts[place] = Verdict::Refused(Rejection::InvalidSignature);
             candidates.retain(|candidate| candidate.place != place);
         }
         for candidate in candidates.iter().filter(|candidate| !self.is_proven(&candidate.transaction)) {
-            set_verdict(candidate.place, Verdict::Refused(Rejection::InvalidProof));
+            verdicts[candidate.place] = Verdict::Refused(Rejection::InvalidProof);
         }
         verdicts
     }
@@ -168,6 +166,7 @@ impl Checks<'_> {
         let transaction = AnyTransaction::decode_detailed(bytes, self.protocol)?;
         let terms = &transaction.terms;
         let expiry_height = terms.expiry_height;
+
         if terms.chain != self.chain {
             return Err(Rejection::WrongChain { found: terms.chain, expected: self.chain });
         }
@@ -180,6 +179,7 @@ impl Checks<'_> {
         if transaction.sender.is_small_order() {
             return Err(Rejection::SmallOrderSender);
         }
+
         let validated = Validated {
             id: TransactionId::of(bytes),
             sender: transaction.sender,
@@ -197,19 +197,21 @@ impl Checks<'_> {
     /// Checks candidates against receipts and accounts.
     fn check_state(&self, candidates: &[Candidate<'_>]) -> Result<Vec<Verdict>, StorageError> {
         let transactions: Vec<_> = candidates.iter().map(|candidate| candidate.validated).collect();
-        let findings = standing::read(self.ledger, self.finalized_height, &transactions, Seen::Never)?;
+        let findings = outcome::read(self.ledger, self.finalized_height, &transactions, Seen::Never)?;
         let mut fees = MinimumFee { ledger: self.ledger, amount: self.ledger.policy()?.minimum_fee, members: None };
-        let evaluate = |(candidate, (finding, account)): (&Candidate<'_>, (Finding, Account))| {
-            Ok(match finding {
+
+        let mut verdicts = Vec::with_capacity(candidates.len());
+        for (candidate, (finding, account)) in candidates.iter().zip(findings) {
+            verdicts.push(match finding {
                 Finding::Executed => Verdict::Final(candidate.validated.id),
                 Finding::Closed(rejection) => Verdict::Refused(rejection),
                 Finding::Open => match self.obstacle(candidate, account, &mut fees)? {
                     Some(rejection) => Verdict::Refused(rejection),
                     None => Verdict::Validated(candidate.validated, account),
                 },
-            })
-        };
-        candidates.iter().zip(findings).map(evaluate).collect()
+            });
+        }
+        Ok(verdicts)
     }
 
     /// Returns the reason that the next block would not include a transaction whose nonce is unused.
@@ -220,22 +222,35 @@ impl Checks<'_> {
         fees: &mut MinimumFee<'_>,
     ) -> Result<Option<Rejection>, StorageError> {
         let Validated { sender, fee, cost, expiry_height, .. } = candidate.validated;
+        let transaction = &candidate.transaction;
+
         // Counted from the next block, which is the first that can include the transaction.
         let latest = self.finalized_height.saturating_add(1 + RECEIPT_BLOCKS);
         // Collecting several signatures can take days, so format 2 has no limit.
-        Ok(if expiry_height > latest && candidate.transaction.envelope.is_none() {
-            Some(Rejection::ExpiryTooFar { expiry_height, latest })
-        } else if !self.ledger.is_authorized((sender, account), candidate.transaction.signers())? {
-            Some(Rejection::Unauthorized)
-        } else if account == Account::default() && !self.ledger.is_owner(&sender)? {
-            Some(if cost == Some(0) { Rejection::UnknownSender } else { Rejection::InsufficientBalance { balance: 0 } })
-        } else if fee < fees.amount && !fees.is_exempt(&candidate.transaction)? {
-            Some(Rejection::FeeTooLow { minimum: fees.amount })
-        } else if self.is_volume_low && !fees.is_exempt(&candidate.transaction)? {
-            Some(Rejection::VolumeLow)
-        } else {
-            None
-        })
+        if expiry_height > latest && transaction.envelope.is_none() {
+            return Ok(Some(Rejection::ExpiryTooFar { expiry_height, latest }));
+        }
+
+        if !self.ledger.is_authorized((sender, account), transaction.signers())? {
+            return Ok(Some(Rejection::Unauthorized));
+        }
+        let is_unknown = account == Account::default() && !self.ledger.is_owner(&sender)?;
+        if is_unknown {
+            let is_free = cost == Some(0);
+            return Ok(Some(if is_free {
+                Rejection::UnknownSender
+            } else {
+                Rejection::InsufficientBalance { balance: 0 }
+            }));
+        }
+
+        if fee < fees.amount && !fees.is_exempt(transaction)? {
+            return Ok(Some(Rejection::FeeTooLow { minimum: fees.amount }));
+        }
+        if self.is_volume_low && !fees.is_exempt(transaction)? {
+            return Ok(Some(Rejection::VolumeLow));
+        }
+        Ok(None)
     }
 
     /// True if the operation's key proof or report is signed by the consensus key that it names.
@@ -257,6 +272,7 @@ impl Checks<'_> {
         if candidates.is_empty() || !self.chain.is_signed() {
             return Vec::new();
         }
+
         let start = Instant::now();
         let items: Vec<Item<'_>> =
             candidates.iter().flat_map(|candidate| Item::all(&candidate.transaction, candidate.place)).collect();

@@ -20,6 +20,9 @@ const BACKLOG_MIN: usize = 8_192;
 /// Maximum pending transactions at any rate. Each takes about 200 bytes, and up to 708 more until it is packed.
 pub(super) const BACKLOG_MAX: usize = 262_144;
 
+/// The part of [`BACKLOG_MAX`] that any sender may use. The rest is reserved for senders with nothing pending.
+const BACKLOG_SHARED_MAX: usize = BACKLOG_MAX / 2;
+
 /// Transactions that each sender may have pending even if other senders have filled the backlog.
 pub(super) const SENDER_SHARE_MIN: usize = 32;
 
@@ -32,6 +35,15 @@ const TARGETS_PER_PERIOD: u32 = 2;
 
 /// Minimum size of the window.
 pub(super) const WINDOW_MIN: usize = 1_024;
+
+/// The limit on first transactions, as a percentage of the window.
+const FIRSTS_PERCENT: usize = 125;
+
+/// One measurement raises the estimate of the idle latency by at most this fraction.
+const LATENCY_RISE_DIVISOR: u32 = 4;
+
+/// On a slow network, the target wait of the window is this multiple of the idle latency.
+const LATENCIES_PER_TARGET: u32 = 2;
 
 /// Counts events in consecutive periods.
 struct Rate {
@@ -47,20 +59,22 @@ impl Rate {
     }
 
     fn record(&mut self, count: usize, now: Instant) {
-        self.turn(now);
+        self.advance(now);
         self.in_this_period = self.in_this_period.saturating_add(count);
     }
 
     fn per_period(&mut self, now: Instant) -> usize {
-        self.turn(now);
+        self.advance(now);
         self.in_this_period.max(self.in_last_period)
     }
 
-    fn turn(&mut self, now: Instant) {
+    /// Starts a new period if the current one is over.
+    fn advance(&mut self, now: Instant) {
         let elapsed = now.saturating_duration_since(self.start);
         if elapsed < self.period {
             return;
         }
+
         let next_is_over = elapsed >= self.period * 2;
         self.in_last_period = if next_is_over { 0 } else { self.in_this_period };
         self.in_this_period = 0;
@@ -96,15 +110,20 @@ impl Backlog {
     /// The estimate rises slowly, so that one stall does not widen the window. It rises only at the minimum window,
     /// because the time includes the work on the rest of the window, and would feed back into its size.
     pub(super) fn record_idle_latency(&mut self, latency: Duration, window: usize) {
-        let highest = |known: Duration| if window > WINDOW_MIN { known } else { known + known / 4 };
-        let latency = self.idle_latency.map_or(latency, |known| latency.min(highest(known)));
+        let latency = match self.idle_latency {
+            None => latency,
+            Some(known) if window > WINDOW_MIN => latency.min(known),
+            Some(known) => latency.min(known + known / LATENCY_RISE_DIVISOR),
+        };
         self.idle_latency = Some(latency);
-        self.fast.period = (latency * 2).clamp(WINDOW_TARGET, WAIT_TARGET) * TARGETS_PER_PERIOD;
+
+        let target = (latency * LATENCIES_PER_TARGET).clamp(WINDOW_TARGET, WAIT_TARGET);
+        self.fast.period = target * TARGETS_PER_PERIOD;
     }
 
     /// The current backlog limit.
     pub(super) fn limit(&mut self, now: Instant) -> usize {
-        self.slow.per_period(now).clamp(BACKLOG_MIN, BACKLOG_MAX / 2)
+        self.slow.per_period(now).clamp(BACKLOG_MIN, BACKLOG_SHARED_MAX)
     }
 
     /// The current size of the window. It grows while transactions are finalized faster than the target.
@@ -114,7 +133,7 @@ impl Backlog {
 
     /// The current limit on first transactions. Those beyond the window keep it full while more are checked.
     pub(super) fn firsts_limit(&mut self, now: Instant) -> usize {
-        self.window(now) * 5 / 4
+        self.window(now) * FIRSTS_PERCENT / 100
     }
 }
 
@@ -146,16 +165,28 @@ impl Occupancy {
     }
 
     fn has_idle_capacity(&self) -> bool {
-        self.pending < self.limit.min(BACKLOG_MAX / 2)
+        self.pending < self.limit.min(BACKLOG_SHARED_MAX)
     }
 
     /// True if a sender that holds `own` slots may add a transaction. Idle capacity goes to any sender. Beyond the
     /// limit, a sender gets an equal share. The last half of the slots is reserved for senders that hold none.
     pub(super) fn has_room_for(&self, own: usize) -> bool {
-        let share =
-            if self.pending < BACKLOG_MAX / 2 { SENDER_SHARE_MIN.max(self.limit / self.senders.max(1)) } else { 1 };
-        (own > 0 || self.firsts < self.firsts_limit)
-            && (self.has_idle_capacity() || own < share && self.pending < BACKLOG_MAX)
+        let is_first = own == 0;
+        if is_first && self.firsts >= self.firsts_limit {
+            return false;
+        }
+
+        let is_within_share = own < self.sender_share() && self.pending < BACKLOG_MAX;
+        self.has_idle_capacity() || is_within_share
+    }
+
+    /// The slots that each sender may hold when there is no idle capacity.
+    fn sender_share(&self) -> usize {
+        if self.pending >= BACKLOG_SHARED_MAX {
+            return 1;
+        }
+        let equal_share = self.limit / self.senders.max(1);
+        equal_share.max(SENDER_SHARE_MIN)
     }
 }
 

@@ -12,13 +12,13 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use super::admission::{Admission, Checks, Validated, Verdict};
-use super::answers::Answers;
 use super::intake::{Intake, Item, ROUND_MAX, Selection};
 use super::key_cache::KeyCache;
 use super::pending::{self, Doubt};
 use super::pool::{Input, Request, Shared};
 use super::rejection::Rejection;
 use super::relaying::{Answer, Outgoing, Relayed, Role};
+use super::replies::Replies;
 use super::sequencer::{Round, Sequencer, Submission};
 use super::settlement;
 use super::signatures::SignatureChecker;
@@ -69,7 +69,7 @@ pub(super) struct Batcher {
     sequencer: Sequencer,
     /// The height at which held and parked transactions were last reevaluated.
     sequenced_at: u64,
-    answers: Answers,
+    replies: Replies,
     /// Admitted batches that consensus had no capacity for. The window limits their size.
     stalled: VecDeque<PackedBatch>,
     /// When the next batch would be due if all were [`BATCH_INTERVAL`] apart.
@@ -80,14 +80,14 @@ pub(super) struct Batcher {
 
 impl Batcher {
     pub(super) fn new(shared: Arc<Shared>, outbound: mpsc::Sender<PackedBatch>, keys: Arc<KeyCache>) -> Self {
-        let answers = Answers::new(shared.metrics.clone(), shared.ledger.clone());
+        let replies = Replies::new(shared.metrics.clone(), shared.ledger.clone());
         Self {
             shared,
             outbound,
             intake: Intake::default(),
             sequencer: Sequencer::default(),
             sequenced_at: 0,
-            answers,
+            replies,
             stalled: VecDeque::new(),
             batch_due: Instant::now(),
             released_at: Instant::now(),
@@ -107,15 +107,18 @@ impl Batcher {
                     Err(RecvTimeoutError::Disconnected) => return,
                 }
             }
-            std::thread::sleep(self.batch_due.saturating_duration_since(Instant::now() + BATCH_BURST));
+
+            let pause = self.batch_due.saturating_duration_since(Instant::now() + BATCH_BURST);
+            std::thread::sleep(pause);
             for input in inputs.try_iter().take(INPUTS_PER_ROUND_MAX) {
                 self.receive(input);
             }
+
             self.sweep();
             has_checked = self.admit();
             self.follow_chain();
-            settlement::settle_doubts(&self.shared, &mut self.answers);
-            self.answers.deliver();
+            settlement::settle_doubts(&self.shared, &mut self.replies);
+            self.replies.deliver();
             self.dequeue();
         }
     }
@@ -125,7 +128,9 @@ impl Batcher {
         let start = Instant::now();
         let until_tick = Duration::from_millis(TICK_MILLISECONDS - now_milliseconds() % TICK_MILLISECONDS);
         let is_aligned = self.shared.is_aligned.load(Ordering::Relaxed);
-        let (mut count, relays) = (self.receive(first), !self.orders());
+
+        let mut count = self.receive(first);
+        let relays = !self.orders();
         while (1..ROUND_MAX).contains(&count) {
             let time = match count {
                 _ if relays => COLLECT_TIME_RELAYING,
@@ -141,43 +146,49 @@ impl Batcher {
     /// Handles an input and returns the number of transactions that it submits.
     fn receive(&mut self, input: Input) -> usize {
         match input {
-            Input::Request(Request { transactions, trace, reply, origin, permit }) => {
-                let count = transactions.len();
-                let submitted = transactions.into_iter().zip(self.answers.expect(reply, count));
-                let mut items: Vec<_> = submitted
-                    .map(|(bytes, answer)| Item { bytes, trace, answer, route: origin.route(), permit: None })
-                    .collect();
-                if let Some(last) = items.last_mut() {
-                    last.permit = permit;
-                }
-                self.intake.push(origin, items, Instant::now());
-                return count;
-            }
-            Input::Answers(answers) => self.on_relay_results(answers),
+            Input::Request(request) => return self.on_request(request),
+            Input::Answers(results) => self.on_relay_results(results),
             Input::Block => self.dequeue(),
         }
         0
     }
 
+    /// Hands a request's transactions to the intake and returns their number.
+    fn on_request(&mut self, request: Request) -> usize {
+        let Request { transactions, trace, reply, origin, permit } = request;
+        let count = transactions.len();
+        let submitted = transactions.into_iter().zip(self.replies.expect(reply, count));
+        let mut items: Vec<_> = submitted
+            .map(|(bytes, answer)| Item { bytes, trace, answer, route: origin.route(), permit: None })
+            .collect();
+        if let Some(last) = items.last_mut() {
+            last.permit = permit;
+        }
+
+        self.intake.push(origin, items, Instant::now());
+        count
+    }
+
     /// Forwards admissions by validators to the submitters. Their rejections are only doubts.
-    fn on_relay_results(&mut self, answers: Vec<Answer>) {
+    fn on_relay_results(&mut self, results: Vec<Answer>) {
         let mut pending = pending::lock(&self.shared.pending);
-        for (id, relayed) in answers {
+        for (id, relayed) in results {
             match relayed {
                 Relayed::Disputed => pending.doubt(id, Doubt::Keep),
                 Relayed::Abandoned(rejection) if pending.contains(&id) => pending.doubt(id, Doubt::Drop(rejection)),
                 Relayed::Admitted if pending.contains(&id) => {
-                    for to in self.answers.take_relayed(&id) {
+                    for to in self.replies.take_relayed(&id) {
                         let result = pending.join(&id, to.sink());
-                        self.answers.answer(to, Admission { id: Some(id), result });
+                        self.replies.answer(to, Admission { id: Some(id), result });
                     }
                 }
                 // Settlement answers the submitters of a dropped transaction, so this one has a receipt.
-                Relayed::Admitted | Relayed::Abandoned(_) => self.answers.answer_relayed_final(id),
+                Relayed::Admitted | Relayed::Abandoned(_) => self.replies.answer_relayed_final(id),
             }
         }
+
         // A receipt must not overtake its transaction's admission, so the lock is still held.
-        self.answers.deliver_admissions();
+        self.replies.deliver_admissions();
     }
 
     fn timeout(&self) -> Duration {
@@ -200,11 +211,14 @@ impl Batcher {
         if self.intake.is_empty() {
             return false;
         }
-        let (now, mut pending) = (Instant::now(), pending::lock(&self.shared.pending));
+
+        let now = Instant::now();
+        let mut pending = pending::lock(&self.shared.pending);
         let occupancy = pending.occupancy(now);
         let slots_of = |sender: &_| pending.senders().count(sender) + self.sequencer.count(sender);
         let Selection { round, busy } = self.intake.select(occupancy, slots_of, now);
         drop(pending);
+
         self.refuse(busy, &Rejection::Busy);
         let has_round = !round.is_empty();
         if has_round {
@@ -215,7 +229,7 @@ impl Batcher {
 
     fn refuse(&mut self, items: Vec<Item>, rejection: &Rejection) {
         for Item { bytes, answer, .. } in items {
-            self.answers.answer(answer, Admission::refuse(&bytes, rejection.clone()));
+            self.replies.answer(answer, Admission::refuse(&bytes, rejection.clone()));
         }
     }
 
@@ -236,6 +250,7 @@ impl Batcher {
             metrics: &shared.metrics,
         };
         let verdicts = checks.run(&transactions, &shared.pending, &self.signatures);
+
         self.sequence(|sequencer, round| {
             for (Item { bytes, trace, answer, route, .. }, verdict) in items.into_iter().zip(verdicts) {
                 match verdict {
@@ -243,8 +258,8 @@ impl Batcher {
                         let validated = Validated { route, ..validated };
                         sequencer.place(Submission { bytes, trace, answer, validated }, &account, round);
                     }
-                    Verdict::Final(id) => round.answers.answer_final(answer, id),
-                    Verdict::Refused(rejection) => round.answers.answer(answer, Admission::refuse(&bytes, rejection)),
+                    Verdict::Final(id) => round.replies.answer_final(answer, id),
+                    Verdict::Refused(rejection) => round.replies.answer(answer, Admission::refuse(&bytes, rejection)),
                 }
             }
         });
@@ -253,20 +268,27 @@ impl Batcher {
     /// Reevaluates parked and held transactions after each block, and rejects those that were held too long.
     fn follow_chain(&mut self) {
         let height = *self.shared.finalized_height.borrow();
-        if std::mem::replace(&mut self.sequenced_at, height) != height {
-            let mut senders = pending::lock(&self.shared.pending).parked_senders();
-            senders.extend(self.sequencer.senders());
-            match self.shared.ledger.accounts(&senders) {
-                Ok(accounts) => self.sequence(|sequencer, round| {
-                    for (sender, account) in senders.iter().zip(&accounts) {
-                        round.pending.unpark(sender, account.nonce, round.relays);
-                        sequencer.follow(sender, account, round);
-                    }
-                }),
-                Err(error) => tracing::error!(%error, "admission cannot read the ledger"),
-            }
+        if self.sequenced_at != height {
+            self.sequenced_at = height;
+            self.reevaluate_waiting();
         }
         self.reject_held(None);
+    }
+
+    /// Compares the parked and held transactions with their senders' current accounts.
+    fn reevaluate_waiting(&mut self) {
+        let mut senders = pending::lock(&self.shared.pending).parked_senders();
+        senders.extend(self.sequencer.senders());
+
+        match self.shared.ledger.accounts(&senders) {
+            Ok(accounts) => self.sequence(|sequencer, round| {
+                for (sender, account) in senders.iter().zip(&accounts) {
+                    round.pending.unpark(sender, account.nonce, round.relays);
+                    sequencer.follow(sender, account, round);
+                }
+            }),
+            Err(error) => tracing::error!(%error, "admission cannot read the ledger"),
+        }
     }
 
     fn reject_held(&mut self, reason: Option<&Rejection>) {
@@ -279,15 +301,19 @@ impl Batcher {
     fn sequence(&mut self, step: impl FnOnce(&mut Sequencer, &mut Round<'_>)) {
         let shared = Arc::clone(&self.shared);
         let mut pending = pending::lock(&shared.pending);
-        let (now, relays, answers) = (Instant::now(), !self.orders(), &mut self.answers);
-        let mut round = Round { now, pending: &mut pending, answers, relays, outgoing: Vec::new(), late: Vec::new() };
+        let now = Instant::now();
+        let relays = !self.orders();
+        let replies = &mut self.replies;
+        let mut round = Round { now, pending: &mut pending, replies, relays, outgoing: Vec::new(), late: Vec::new() };
         step(&mut self.sequencer, &mut round);
+
         let Round { outgoing, late, .. } = round;
         shared.metrics.set_pending(pending.len());
         drop(pending);
-        settlement::answer_late(&shared, &mut self.answers, late);
+
+        settlement::answer_late(&shared, &mut self.replies, late);
         // Send the results before the batch, so that no receipt overtakes its transaction's admission.
-        self.answers.deliver();
+        self.replies.deliver();
         self.send(outgoing, relays);
     }
 
@@ -313,22 +339,24 @@ impl Batcher {
     fn pack(&mut self, admitted: &[Outgoing]) {
         let mut builder = PayloadBuilder::default();
         let mut packed: u32 = 0;
-        let mut finish = |builder: &mut PayloadBuilder, packed: &mut u32| {
-            if let Some(payload) = builder.finish() {
-                self.shared.metrics.batch_bytes.observe(payload.len() as f64);
-                self.shared.metrics.batch_transactions.observe(f64::from(std::mem::take(packed)));
-                self.stalled.push_back(PackedBatch { payload });
-                self.batch_due = self.batch_due.max(Instant::now()) + BATCH_INTERVAL;
-            }
-        };
         for Outgoing { trace, bytes, .. } in admitted {
             if !builder.fits(bytes.len()) {
-                finish(&mut builder, &mut packed);
+                self.finish_batch(&mut builder, packed);
+                packed = 0;
             }
             builder.push(*trace, bytes);
             packed += 1;
         }
-        finish(&mut builder, &mut packed);
+        self.finish_batch(&mut builder, packed);
+    }
+
+    /// Queues the builder's payload for consensus, unless it is empty.
+    fn finish_batch(&mut self, builder: &mut PayloadBuilder, transactions: u32) {
+        let Some(payload) = builder.finish() else { return };
+        self.shared.metrics.batch_bytes.observe(payload.len() as f64);
+        self.shared.metrics.batch_transactions.observe(f64::from(transactions));
+        self.stalled.push_back(PackedBatch { payload });
+        self.batch_due = self.batch_due.max(Instant::now()) + BATCH_INTERVAL;
     }
 
     fn offer_stalled(&mut self) {
@@ -347,6 +375,7 @@ impl Batcher {
         if now.duration_since(self.released_at) < RELEASE_INTERVAL {
             return;
         }
+
         self.released_at = now;
         let height = *self.shared.finalized_height.borrow();
         self.shared.metrics.released.inc_by(pending::lock(&self.shared.pending).sweep(height, now));

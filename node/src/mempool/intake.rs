@@ -12,8 +12,8 @@ use ahash::HashMap;
 use bizra_transaction::{Address, AnyTransaction, TraceId};
 use bytes::Bytes;
 
-use super::answers::AnswerTo;
 use super::backlog::{Occupancy, Route};
+use super::replies::ReplyTo;
 
 /// Maximum weight of a round. Checking its signatures takes about 25 ms.
 pub(super) const ROUND_MAX: usize = 1_024;
@@ -51,7 +51,7 @@ pub(super) type Permit = Box<dyn Send>;
 pub(super) struct Item {
     pub(super) bytes: Bytes,
     pub(super) trace: TraceId,
-    pub(super) answer: AnswerTo,
+    pub(super) answer: ReplyTo,
     pub(super) route: Route,
     /// Held by the last transaction of a request.
     pub(super) permit: Option<Permit>,
@@ -110,24 +110,38 @@ impl Intake {
             now,
         };
         let mut sources: Vec<_> = self.sources.iter_mut().collect();
+
         sources.sort_unstable_by_key(|(_, source)| source.served);
         for (origin, source) in &mut sources {
             gate.take(**origin, source, ROUND_MAX / 2);
         }
+
         sources.sort_by_key(|(_, source)| source.items.len());
         let mut kept = 0;
         for (origin, source) in sources {
             gate.take(*origin, source, ROUND_MAX);
             if let Origin::Request(_) = origin {
+                // The sources are in ascending order of length, so the largest requests overflow.
                 kept += source.items.len();
                 if kept > REQUESTS_TRANSACTIONS_MAX {
                     gate.selection.busy.extend(source.items.drain(..));
                 }
             }
         }
+
         self.sources.retain(|_, source| !source.items.is_empty());
         gate.selection
     }
+}
+
+/// What happens to a transaction whose sender has used its share.
+enum NoRoom {
+    /// It waits, and so does the rest of its source.
+    Wait,
+    /// It gets `Busy`.
+    Reject,
+    /// The whole source is dropped without a result.
+    DiscardSource,
 }
 
 /// Applies the senders' shares while a round is composed.
@@ -151,6 +165,7 @@ impl<F: Fn(&Address) -> usize> Gate<F> {
             before.limit *= RELAYED_LIMIT_FACTOR;
             before.firsts_limit *= RELAYED_LIMIT_FACTOR;
         }
+
         while self.weight < size
             && let Some(item) = source.items.front()
         {
@@ -158,6 +173,7 @@ impl<F: Fn(&Address) -> usize> Gate<F> {
             // Half a round gets half of the room for first transactions, however little that is.
             let firsts = before.firsts + self.firsts[route as usize] * (ROUND_MAX / size);
             let after = Occupancy { pending: before.pending + self.weight, firsts, ..before };
+
             // Until the sender is known, any transaction may be its first.
             let mut is_first = true;
             if !after.is_open()
@@ -165,19 +181,16 @@ impl<F: Fn(&Address) -> usize> Gate<F> {
             {
                 let slots = (self.slots_of)(&sender);
                 if !before.has_room_for(slots) {
-                    let waits = match origin {
-                        Origin::Request(_) => self.now < source.arrived + REQUEST_WAIT_MAX,
-                        Origin::Stream(_) if item.answer.sink().is_some_and(|sink| !sink.is_closed()) => true,
-                        // The client has disconnected, so it would not receive a rejection.
-                        Origin::Stream(_) => return source.items.clear(),
-                        Origin::Relay(_) => false,
-                    };
-                    if waits {
-                        return;
+                    match self.without_room(origin, source.arrived, item) {
+                        NoRoom::Wait => return,
+                        NoRoom::DiscardSource => return source.items.clear(),
+                        NoRoom::Reject => {
+                            self.selection.busy.extend(source.items.pop_front());
+                            continue;
+                        }
                     }
-                    self.selection.busy.extend(source.items.pop_front());
-                    continue;
                 }
+
                 let in_round = self.in_round.entry(sender).or_default();
                 if !after.has_room_for(slots + *in_round) {
                     return;
@@ -185,10 +198,21 @@ impl<F: Fn(&Address) -> usize> Gate<F> {
                 is_first = slots + *in_round == 0;
                 *in_round += weight;
             }
+
             self.selection.round.extend(source.items.pop_front());
             self.weight += weight;
             self.firsts[route as usize] += weight * usize::from(is_first);
             source.served = self.now;
+        }
+    }
+
+    fn without_room(&self, origin: Origin, arrived: Instant, item: &Item) -> NoRoom {
+        match origin {
+            Origin::Request(_) if self.now < arrived + REQUEST_WAIT_MAX => NoRoom::Wait,
+            Origin::Request(_) | Origin::Relay(_) => NoRoom::Reject,
+            Origin::Stream(_) if item.answer.sink().is_some_and(|sink| !sink.is_closed()) => NoRoom::Wait,
+            // The client has disconnected, so it would not receive a rejection.
+            Origin::Stream(_) => NoRoom::DiscardSource,
         }
     }
 }
@@ -198,7 +222,7 @@ mod tests {
     use super::*;
 
     fn items(request: u64, count: usize) -> Vec<Item> {
-        let answer = |place| AnswerTo::Place { request, place };
+        let answer = |place| ReplyTo::Place { request, place };
         let item = |place| Item {
             bytes: Bytes::new(),
             trace: TraceId::default(),
@@ -210,7 +234,7 @@ mod tests {
     }
 
     fn count(items: &[Item], wanted: u64) -> usize {
-        items.iter().filter(|item| matches!(item.answer, AnswerTo::Place { request, .. } if request == wanted)).count()
+        items.iter().filter(|item| matches!(item.answer, ReplyTo::Place { request, .. } if request == wanted)).count()
     }
 
     const IDLE: [Occupancy; 2] =

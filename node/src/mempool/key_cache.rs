@@ -37,6 +37,10 @@ const PRELOAD_STEP: usize = 4_096;
 
 const METRIC_INTERVAL: Duration = Duration::from_secs(1);
 
+/// A full shard grows by this fraction of its keys, plus [`GROWTH_MIN_KEYS`].
+const GROWTH_DIVISOR: usize = 8;
+const GROWTH_MIN_KEYS: usize = 16;
+
 #[derive(Default)]
 struct Shard {
     /// Positions in `keys`.
@@ -80,7 +84,8 @@ impl KeyCache {
     /// A table uses the lowest and the highest bits of a hash, so the shard depends on others.
     fn shard(&self, key: &[u8; 32]) -> (u64, MutexGuard<'_, Shard>) {
         let hash = self.hasher.hash_one(key);
-        (hash, self.shards[(hash >> 32) as usize % SHARDS].lock().unwrap_or_else(PoisonError::into_inner))
+        let shard = &self.shards[(hash >> u32::BITS) as usize % SHARDS];
+        (hash, shard.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn insert(&self, key: &Key) {
@@ -89,30 +94,36 @@ impl KeyCache {
         if index.find(hash, |place| keys[*place as usize].0 == key.0).is_some() {
             return;
         }
+
         let place = if keys.len() < self.shard_keys_max {
             if keys.len() == keys.capacity() {
                 // Doubling would reserve up to twice the limit.
-                keys.reserve_exact((keys.len() / 8 + 16).min(self.shard_keys_max - keys.len()));
+                let growth = keys.len() / GROWTH_DIVISOR + GROWTH_MIN_KEYS;
+                keys.reserve_exact(growth.min(self.shard_keys_max - keys.len()));
             }
             keys.push(*key);
             self.count.fetch_add(1, Ordering::Relaxed);
             keys.len() - 1
         } else {
-            let place = std::mem::replace(oldest, (*oldest + 1) % keys.len());
+            let place = *oldest;
+            *oldest = (place + 1) % keys.len();
             let (evicted, _) = std::mem::replace(&mut keys[place], *key);
             if let Ok(entry) = index.find_entry(self.hasher.hash_one(evicted), |held| *held as usize == place) {
                 entry.remove();
             }
             place
         };
+
         index.insert_unique(hash, place as u32, |place| self.hasher.hash_one(keys[*place as usize].0));
     }
 
     /// Caches the keys of some accounts from `first` on. Returns where to continue, unless all accounts are cached or
     /// the cache is nearly full. Shards fill unevenly, so it never fills the cache completely.
     fn preload(&self, first: Address) -> Result<Option<Address>, StorageError> {
-        let has_room = self.count.load(Ordering::Relaxed) < self.shard_keys_max * SHARDS / 10 * 9;
+        let nine_tenths = self.shard_keys_max * SHARDS / 10 * 9;
+        let has_room = self.count.load(Ordering::Relaxed) < nine_tenths;
         let Some(ledger) = self.ledger.as_ref().filter(|_| has_room) else { return Ok(None) };
+
         let addresses = ledger.addresses(first, PRELOAD_STEP + 1)?;
         for Address(key) in addresses.iter().take(PRELOAD_STEP) {
             if let Some(point) = CompressedEdwardsY(*key).decompress() {
@@ -154,10 +165,12 @@ impl KeyPreloader {
         role: watch::Receiver<Role>,
         metrics: &TransactionMetrics,
     ) -> std::io::Result<Self> {
-        let (mut next, gauge) = (Some(Address([0; 32])), metrics.cached_keys.clone());
+        let mut next = Some(Address([0; 32]));
+        let gauge = metrics.cached_keys.clone();
         let thread = Periodic::start("keys", move || {
             background::yield_here();
             gauge.set((cache.count.load(Ordering::Relaxed) as u64).cast_signed());
+
             let Some(first) = next.filter(|_| *role.borrow() == Role::Orders) else { return METRIC_INTERVAL };
             let result = cache.preload(first).inspect_err(|error| tracing::warn!(%error, "cannot preload keys"));
             next = result.ok().flatten();

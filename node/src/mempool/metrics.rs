@@ -21,15 +21,24 @@ pub struct TransactionMetrics {
 /// Histogram buckets of the time to finality. The objectives are 0.2 s at percentile 95 and 0.5 s at percentile 99.
 const FINALITY_SECONDS: [f64; 12] = [0.025, 0.05, 0.1, 0.15, 0.2, 0.3, 0.5, 1.0, 2.0, 5.0, 20.0, 120.0];
 
+/// Creates and registers a histogram with `count` buckets whose upper bounds double from `start`.
+fn doubling_histogram(
+    registry: &Registry,
+    name: &str,
+    help: &str,
+    start: f64,
+    count: usize,
+) -> Result<Histogram, prometheus::Error> {
+    let buckets = prometheus::exponential_buckets(start, 2.0, count)?;
+    let histogram = Histogram::with_opts(HistogramOpts::new(name, help).buckets(buckets))?;
+    registry.register(Box::new(histogram.clone()))?;
+    Ok(histogram)
+}
+
 impl TransactionMetrics {
     /// Creates and registers the metrics. Fails if they are already registered.
     pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let histogram = |name: &str, help: &str, start: f64, count: usize| -> Result<Histogram, prometheus::Error> {
-            let buckets = prometheus::exponential_buckets(start, 2.0, count)?;
-            let histogram = Histogram::with_opts(HistogramOpts::new(name, help).buckets(buckets))?;
-            registry.register(Box::new(histogram.clone()))?;
-            Ok(histogram)
-        };
+        let histogram = |name: &str, help: &str, start, count| doubling_histogram(registry, name, help, start, count);
         let metrics = Self {
             admitted: IntCounter::new("bizra_transaction_admitted_total", "Transactions accepted for ordering.")?,
             rejected: IntCounterVec::new(
@@ -67,6 +76,7 @@ impl TransactionMetrics {
                 .buckets(FINALITY_SECONDS.to_vec()),
             )?,
         };
+
         registry.register(Box::new(metrics.finality_seconds.clone()))?;
         registry.register(Box::new(metrics.admitted.clone()))?;
         registry.register(Box::new(metrics.rejected.clone()))?;

@@ -10,23 +10,23 @@
 //! `pending` (tracking, with the fair `queue` in front of consensus). `settlement` drops it if no receipt arrives.
 
 mod admission;
-mod answers;
 mod backlog;
 mod batcher;
 mod events;
 mod intake;
 mod key_cache;
 mod metrics;
+mod outcome;
 mod pending;
 mod pool;
 mod queue;
 mod rejection;
 mod relaying;
+mod replies;
 mod senders;
 mod sequencer;
 mod settlement;
 mod signatures;
-mod standing;
 mod tracking;
 mod verify;
 

@@ -29,6 +29,9 @@ const PENDING_TIME_MAX: Duration = Duration::from_mins(2);
 /// Maximum parked transactions per sender. They also count against the sender's share.
 const PARKED_PER_SENDER_MAX: usize = 4_096;
 
+/// Light senders may fill the window up to this multiple of its size.
+const LIGHT_WINDOW_FACTOR: usize = 2;
+
 struct Pending {
     validated: Validated,
     since: Instant,
@@ -38,6 +41,13 @@ struct Pending {
     is_first: bool,
     /// Streams that submitted it.
     sinks: SmallVec<[EventSink; 1]>,
+}
+
+impl Pending {
+    /// True if it has expired, or has been pending for too long.
+    fn is_over(&self, finalized_height: u64, now: Instant) -> bool {
+        self.validated.expiry_height <= finalized_height || now.saturating_duration_since(self.since) > PENDING_TIME_MAX
+    }
 }
 
 /// The reason to compare a pending transaction with the ledger. It applies if the transaction is still open.
@@ -104,8 +114,10 @@ impl Default for PendingSet {
 impl PendingSet {
     /// The occupancy for each route.
     pub(super) fn occupancy(&mut self, now: Instant) -> [Occupancy; 2] {
-        let (limit, firsts_limit) = (self.backlog.limit(now), self.backlog.firsts_limit(now));
-        let (pending, senders) = (self.weight, self.senders.active());
+        let limit = self.backlog.limit(now);
+        let firsts_limit = self.backlog.firsts_limit(now);
+        let pending = self.weight;
+        let senders = self.senders.active();
         self.firsts.map(|firsts| Occupancy { pending, senders, limit, firsts, firsts_limit })
     }
 
@@ -129,9 +141,11 @@ impl PendingSet {
         let is_first = self.senders.count(&sender) == 0;
         self.entries.insert(id, Pending { validated, since: now, in_window: true, is_first, sinks });
         self.senders.insert(sender, nonce, id, fee, weight);
+
         if self.in_window == 0 && self.queue.is_empty() {
             self.probe = Some((id, self.backlog.window(now)));
         }
+
         self.firsts[validated.route as usize] += weight * usize::from(is_first);
         self.weight += weight;
         self.in_window += weight;
@@ -146,11 +160,13 @@ impl PendingSet {
         now: Instant,
     ) -> Option<Outgoing> {
         self.insert(validated, sink, now);
-        if !self.queue.is_empty() || self.in_window > self.backlog.window(now) {
+        let must_wait = !self.queue.is_empty() || self.in_window > self.backlog.window(now);
+        if must_wait {
             self.set_in_window(&validated.id, false);
             self.queue.push(outgoing);
             return None;
         }
+
         self.queue.charge(validated.sender, validated.weight);
         Some(outgoing)
     }
@@ -158,19 +174,24 @@ impl PendingSet {
     /// Takes the queued transactions that fit into the window.
     pub(super) fn dequeue(&mut self, now: Instant) -> Vec<Outgoing> {
         let window = self.backlog.window(now);
-        let taken = self.queue.take(window.saturating_sub(self.in_window), (window * 2).saturating_sub(self.in_window));
+        let room = window.saturating_sub(self.in_window);
+        let light_room = (window * LIGHT_WINDOW_FACTOR).saturating_sub(self.in_window);
+
+        let taken = self.queue.take(room, light_room);
         for outgoing in &taken {
             self.set_in_window(&outgoing.id, true);
         }
         taken
     }
 
-    fn set_in_window(&mut self, id: &TransactionId, is: bool) {
-        if let Some(pending) = self.entries.get_mut(id) {
-            let weight = pending.validated.weight;
-            self.in_window = self.in_window + weight * usize::from(is) - weight * usize::from(pending.in_window);
-            pending.in_window = is;
+    fn set_in_window(&mut self, id: &TransactionId, in_window: bool) {
+        let Some(pending) = self.entries.get_mut(id) else { return };
+        match (pending.in_window, in_window) {
+            (false, true) => self.in_window += pending.validated.weight,
+            (true, false) => self.in_window -= pending.validated.weight,
+            (false, false) | (true, true) => {}
         }
+        pending.in_window = in_window;
     }
 
     /// True if a new block gives the admission thread something to do.
@@ -197,15 +218,21 @@ impl PendingSet {
         self.weight -= weight;
         self.firsts[pending.validated.route as usize] -= weight * usize::from(pending.is_first);
         self.senders.remove(&sender, nonce, nonce_used);
+
         if pending.in_window {
             self.in_window -= weight;
         } else {
             self.queue.remove(&sender, nonce);
-            if self.parked.get_mut(&sender).is_some_and(|parked| parked.remove(&nonce).is_some() && parked.is_empty()) {
-                self.parked.remove(&sender);
-            }
+            self.remove_parked(&sender, nonce);
         }
         Some(pending)
+    }
+
+    fn remove_parked(&mut self, sender: &Address, nonce: u64) {
+        let Some(parked) = self.parked.get_mut(sender) else { return };
+        if parked.remove(&nonce).is_some() && parked.is_empty() {
+            self.parked.remove(sender);
+        }
     }
 
     /// Handles a transaction that a block skipped. One that was too early is parked until its nonce is next. Any other
@@ -220,6 +247,7 @@ impl PendingSet {
             // Another validator ordered a copy.
             return;
         }
+
         self.set_in_window(&id, false);
         let parked = self.parked.entry(sender).or_default();
         parked.insert(nonce, Outgoing { id, sender, nonce, trace, bytes: bytes.clone() });
@@ -240,11 +268,14 @@ impl PendingSet {
     pub(super) fn unpark(&mut self, sender: &Address, account_nonce: u64, relays: bool) {
         let Some(mut parked) = self.parked.remove(sender) else { return };
         let expected = self.senders.next(sender, account_nonce);
+
+        // This leaves in `parked` the transactions whose nonce is used.
         let behind_gap = parked.split_off(&expected);
         let mut open = parked.split_off(&account_nonce);
         for outgoing in parked.values().chain(behind_gap.values()) {
             self.doubt(outgoing.id, Doubt::Drop(Rejection::NonceTooHigh { expected }));
         }
+
         for outgoing in (account_nonce..).map_while(|nonce| open.remove(&nonce)) {
             if relays {
                 self.set_in_window(&outgoing.id, true);
@@ -282,37 +313,46 @@ impl PendingSet {
     ) -> Option<Duration> {
         let pending = self.remove(&receipt.id, nonce_used);
         let took = pending.as_ref().map(|pending| now.saturating_duration_since(pending.since));
-        if let Some((took, (_, window))) = took.zip(self.probe.filter(|(id, _)| *id == receipt.id)) {
+        if let Some(took) = took
+            && let Some((probe, window)) = self.probe
+            && probe == receipt.id
+        {
             self.backlog.record_idle_latency(took, window);
         }
+
         if let Some(pending) = pending {
             self.backlog.record_finalized(pending.validated.weight, now);
             for sink in pending.sinks {
                 let numbered = (sink.number, *receipt);
-                notices.entry(sink.stream).or_insert_with(|| (sink, Vec::new())).1.push(numbered);
+                let (_, receipts) = notices.entry(sink.stream).or_insert_with(|| (sink, Vec::new()));
+                receipts.push(numbered);
             }
         }
-        if !self.waiters.is_empty()
-            && let Some(waiters) = self.waiters.remove(&receipt.id)
-        {
-            self.waiting -= waiters.len();
-            for (_, waiter) in waiters {
-                // The waiter may have been dropped.
-                let _ = waiter.send(*receipt);
-            }
-        }
+
+        self.wake_waiters(receipt);
         took
+    }
+
+    fn wake_waiters(&mut self, receipt: &Receipt) {
+        // Most receipts have no waiter, and this check saves hashing their IDs.
+        if self.waiters.is_empty() {
+            return;
+        }
+
+        let Some(waiters) = self.waiters.remove(&receipt.id) else { return };
+        self.waiting -= waiters.len();
+        for (_, waiter) in waiters {
+            // The waiter may have been dropped.
+            let _ = waiter.send(*receipt);
+        }
     }
 
     /// Doubts the expired and timed-out transactions, and returns their number. Call it once per second.
     pub(super) fn sweep(&mut self, finalized_height: u64, now: Instant) -> u64 {
-        let is_over = |pending: &Pending| {
-            pending.validated.expiry_height <= finalized_height
-                || now.saturating_duration_since(pending.since) > PENDING_TIME_MAX
-        };
         let before = self.doubts.len();
-        let over = self.entries.iter().filter(|(_, pending)| is_over(pending));
+        let over = self.entries.iter().filter(|(_, pending)| pending.is_over(finalized_height, now));
         self.doubts.extend(over.map(|(id, _)| (*id, Doubt::Drop(Rejection::TimedOut))));
+
         self.senders.evict_idle();
         self.queue.decay();
         (self.doubts.len() - before) as u64
@@ -329,9 +369,11 @@ impl PendingSet {
         let Some(Validated { sender, nonce, .. }) = self.entries.get(&id).map(|pending| pending.validated) else {
             return Vec::new();
         };
-        let later = if nonce_used { Vec::new() } else { self.senders.ids_from(&sender, nonce) };
-        let later = later.into_iter().skip(1).map(|id| (id, Rejection::NonceTooHigh { expected: nonce }));
+        let ids = if nonce_used { Vec::new() } else { self.senders.ids_from(&sender, nonce) };
+        // The first of these is the transaction itself.
+        let later = ids.into_iter().skip(1).map(|id| (id, Rejection::NonceTooHigh { expected: nonce }));
         let dropped: Vec<_> = std::iter::once((id, rejection)).chain(later).collect();
+
         for (id, rejection) in &dropped {
             for sink in self.remove(id, nonce_used).into_iter().flat_map(|pending| pending.sinks) {
                 sink.reject(*id, rejection.clone());
@@ -344,6 +386,7 @@ impl PendingSet {
         if self.waiting >= WAITERS_MAX {
             return None;
         }
+
         let number = self.next_waiter;
         self.next_waiter += 1;
         self.waiting += 1;

@@ -5,14 +5,13 @@ use std::sync::{Arc, Mutex, MutexGuard, mpsc as thread_mpsc};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
-use bizra_ledger::Payload;
+use bizra_ledger::{Entry, Payload};
 use bizra_simplex::Protocol;
 use bizra_transaction::{Address, AnyTransaction, ChainId, TraceId, TransactionId};
 use bytes::Bytes;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use super::admission::{Admission, VoteDomains};
-use super::answers::Reply;
 use super::batcher::{Batcher, PackedBatch};
 use super::events::{EventSink, Naming, StreamEvent, StreamEvents, UNREAD_EVENTS_TOTAL_MAX, event_channel};
 use super::intake::{Origin, Permit, REQUESTS_TRANSACTIONS_MAX};
@@ -21,6 +20,7 @@ use super::metrics::TransactionMetrics;
 use super::pending::{self, FinalityWaiter, Notices, PendingSet};
 use super::rejection::Rejection;
 use super::relaying::{Answer, Outgoing, Role};
+use super::replies::Reply;
 use crate::shares::{Client, Shares};
 use crate::shutdown::unless_stopped;
 use crate::state::{BlockOutcome, LedgerReader};
@@ -156,12 +156,20 @@ impl TransactionPool {
             is_aligned: AtomicBool::new(false),
             relay,
         });
+
         let thread = AdmissionThread::start(Batcher::new(shared.clone(), consensus, keys))
             .map_err(|error| StorageError::Failed(format!("cannot start the admission thread: {error}")))?;
         let admission = Arc::new(thread);
-        let capacity = Arc::new(Semaphore::new(QUEUED_TRANSACTIONS_MAX));
-        let (requested, unread) = (Shares::new(REQUESTS_TRANSACTIONS_MAX), Shares::new(UNREAD_EVENTS_TOTAL_MAX));
-        Ok(Self { shared, admission, capacity, next_origin: Arc::default(), requested, unread, client: None })
+
+        Ok(Self {
+            shared,
+            admission,
+            capacity: Arc::new(Semaphore::new(QUEUED_TRANSACTIONS_MAX)),
+            next_origin: Arc::default(),
+            requested: Shares::new(REQUESTS_TRANSACTIONS_MAX),
+            unread: Shares::new(UNREAD_EVENTS_TOTAL_MAX),
+            client: None,
+        })
     }
 
     /// While set, new transactions are rejected with [`Rejection::VolumeLow`], except for the operations and ballots of
@@ -195,7 +203,7 @@ impl TransactionPool {
     /// Like [`Self::submit`], but `sink` gets the results, and later the receipts and drops.
     pub(super) fn submit_to(&self, sink: &EventSink, transactions: &[Bytes], trace: TraceId) {
         if let Err(rejection) = self.enqueue(transactions.to_vec(), trace, Reply::Stream(sink.clone())) {
-            sink.send(StreamEvent::Admissions((sink.number..).zip(self.refuse(transactions, &rejection)).collect()));
+            self.refuse_to(sink, transactions, &rejection);
         }
     }
 
@@ -208,6 +216,7 @@ impl TransactionPool {
         if self.role() == Role::Refuses {
             return Err(Rejection::Unavailable);
         }
+
         let share = self.client.map(|client| self.requested.take(client, transactions.len()).ok_or(Rejection::Busy));
         let permit = Some(Box::new(share.transpose()?) as Permit);
         let origin = Origin::Request(self.next_origin.fetch_add(1, Ordering::Relaxed));
@@ -228,6 +237,12 @@ impl TransactionPool {
     fn refuse(&self, transactions: &[Bytes], rejection: &Rejection) -> Vec<Admission> {
         self.shared.metrics.rejected.with_label_values(&[rejection.reason()]).inc_by(transactions.len() as u64);
         transactions.iter().map(|bytes| Admission::refuse(bytes, rejection.clone())).collect()
+    }
+
+    /// Like [`Self::refuse`], but `sink` gets the results.
+    fn refuse_to(&self, sink: &EventSink, transactions: &[Bytes], rejection: &Rejection) {
+        let numbered = (sink.number..).zip(self.refuse(transactions, rejection));
+        sink.send(StreamEvent::Admissions(numbered.collect()));
     }
 
     /// Opens a stream of submissions, under one trace id.
@@ -264,11 +279,7 @@ impl TransactionPool {
     /// Relays a payload that consensus may no longer order because the node's key left the validator set.
     pub fn on_returned(&self, payload: &[u8]) {
         let Ok(payload) = Payload::parse(payload) else { return };
-        let outgoing = payload.entries().filter_map(|entry| {
-            let AnyTransaction { sender, terms, .. } = AnyTransaction::decode_any(entry.transaction).ok()?;
-            let (bytes, trace) = (Bytes::copy_from_slice(entry.transaction), entry.trace);
-            Some(Outgoing { id: TransactionId::of(&bytes), sender, nonce: terms.nonce, trace, bytes })
-        });
+        let outgoing = payload.entries().filter_map(to_outgoing);
         // The receiver is gone if the node is stopping.
         let _ = self.shared.relay.send(outgoing.collect());
     }
@@ -292,18 +303,23 @@ impl TransactionPool {
         let mut notices = Notices::default();
         let mut pending = pending::lock(&shared.pending);
         let now = Instant::now();
+
         for receipt in outcome.receipts.iter() {
             let nonce_used = receipt.failure.is_none() || outcome.charges_failures;
             if let Some(took) = pending.resolve(receipt, nonce_used, now, &mut notices) {
                 shared.metrics.finality_seconds.observe(took.as_secs_f64());
             }
         }
-        outcome.skipped.iter().for_each(|skipped| pending.skip(skipped));
+        for skipped in &outcome.skipped {
+            pending.skip(skipped);
+        }
+
         shared.metrics.set_pending(pending.len());
         // Set under the lock, so that the admission thread finds this block's parked transactions at this height.
         shared.finalized_height.send_replace(outcome.height.0);
         let wakes = pending.awaits_block();
         drop(pending);
+
         for (sink, receipts) in notices.into_values() {
             sink.send(StreamEvent::Receipts(receipts));
         }
@@ -323,6 +339,13 @@ impl TransactionPool {
     pub(crate) fn closed(&self) -> watch::Receiver<bool> {
         self.shared.is_closed.subscribe()
     }
+}
+
+/// Copies a transaction out of a payload. Returns `None` if it cannot be decoded.
+fn to_outgoing(entry: Entry<'_>) -> Option<Outgoing> {
+    let AnyTransaction { sender, terms, .. } = AnyTransaction::decode_any(entry.transaction).ok()?;
+    let bytes = Bytes::copy_from_slice(entry.transaction);
+    Some(Outgoing { id: TransactionId::of(&bytes), sender, nonce: terms.nonce, trace: entry.trace, bytes })
 }
 
 /// Submits on behalf of one stream.
@@ -355,19 +378,26 @@ impl StreamSubmitter {
         }
         let next = self.sink.after(transactions.len());
         let sink = std::mem::replace(&mut self.sink, next);
-        let role = self.pool.role();
-        if role == Role::Refuses || role == Role::Relays && matches!(self.origin, Origin::Relay(_)) {
-            let why = if role == Role::Refuses { Rejection::Unavailable } else { Rejection::NotAValidator };
-            sink.send(StreamEvent::Admissions((sink.number..).zip(self.pool.refuse(&transactions, &why)).collect()));
+
+        let rejection = match self.pool.role() {
+            Role::Refuses => Some(Rejection::Unavailable),
+            // A transaction is relayed only once.
+            Role::Relays if matches!(self.origin, Origin::Relay(_)) => Some(Rejection::NotAValidator),
+            Role::Relays | Role::Orders => None,
+        };
+        if let Some(rejection) = rejection {
+            self.pool.refuse_to(&sink, &transactions, &rejection);
             return Ok(());
         }
+
         let count = transactions.len().min(REQUEST_TRANSACTIONS_MAX) as u32;
         let permit = match self.pool.capacity.clone().try_acquire_many_owned(count) {
             Ok(permit) => permit,
             Err(_) => self.reserve.clone().acquire_many_owned(count).await.map_err(|_| PoolClosed)?,
         };
-        let (reply, origin, permit) = (Reply::Stream(sink), self.origin, Some(Box::new(permit) as Permit));
-        self.pool.admission.send(Input::Request(Request { transactions, trace, reply, origin, permit }))
+        let permit = Some(Box::new(permit) as Permit);
+        let request = Request { transactions, trace, reply: Reply::Stream(sink), origin: self.origin, permit };
+        self.pool.admission.send(Input::Request(request))
     }
 }
 

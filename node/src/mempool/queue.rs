@@ -14,17 +14,45 @@ use super::relaying::Outgoing;
 /// A sender with less load than this may exceed the window, so that it need not wait for the next block.
 const LIGHT_LOAD: usize = 5;
 
+/// Waiting transactions count toward a sender's load up to this multiple of its usage.
+const WAITING_PER_USAGE_MAX: usize = 4;
+
 /// A sender's recent usage plus its waiting transactions, which tell a flood from a steady sender. They count only up
 /// to a multiple of the usage, so that a sender with a long queue is not starved.
 fn load(usage: usize, waiting: usize) -> usize {
-    usage + waiting.min(usage * 4).min(SENDER_SHARE_MIN)
+    usage + waiting.min(usage * WAITING_PER_USAGE_MAX).min(SENDER_SHARE_MIN)
+}
+
+struct Waiting {
+    /// Counts up with each transaction that enters the queue.
+    arrival: u64,
+    outgoing: Outgoing,
+}
+
+/// One sender's waiting transactions, by nonce.
+type Line = BTreeMap<u64, Waiting>;
+
+/// A sender's claim to send its next transaction. The least goes first, so the order of the fields matters.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Turn {
+    load: usize,
+    arrival: u64,
+    usage: usize,
+    sender: Address,
+}
+
+impl Turn {
+    /// Returns `None` if the line is empty.
+    fn of(sender: Address, usage: usize, line: &Line) -> Option<Self> {
+        let (_, first) = line.first_key_value()?;
+        Some(Self { load: load(usage, line.len()), arrival: first.arrival, usage, sender })
+    }
 }
 
 /// The waiting transactions and the recent usage of each sender.
 #[derive(Default)]
 pub(super) struct FairQueue {
-    /// By nonce, each with its arrival number.
-    waiting: HashMap<Address, BTreeMap<u64, (u64, Outgoing)>>,
+    waiting: HashMap<Address, Line>,
     /// Transactions sent to consensus, halved by every [`Self::decay`].
     usage: HashMap<Address, usize>,
     arrivals: u64,
@@ -39,11 +67,13 @@ impl FairQueue {
         self.arrivals += 1;
         // The copy releases the buffer of the whole request.
         outgoing.bytes = Bytes::copy_from_slice(&outgoing.bytes);
-        self.waiting.entry(outgoing.sender).or_default().insert(outgoing.nonce, (self.arrivals, outgoing));
+        let line = self.waiting.entry(outgoing.sender).or_default();
+        line.insert(outgoing.nonce, Waiting { arrival: self.arrivals, outgoing });
     }
 
     pub(super) fn remove(&mut self, sender: &Address, nonce: u64) {
-        if self.waiting.get_mut(sender).is_some_and(|line| line.remove(&nonce).is_some() && line.is_empty()) {
+        let Some(line) = self.waiting.get_mut(sender) else { return };
+        if line.remove(&nonce).is_some() && line.is_empty() {
             self.waiting.remove(sender);
         }
     }
@@ -59,29 +89,39 @@ impl FairQueue {
         if room.max(light_room) == 0 {
             return Vec::new();
         }
-        let limit = |load: usize| if load < LIGHT_LOAD { light_room } else { room };
-        let turn = |sender: &Address, usage: usize, line: &BTreeMap<u64, (u64, Outgoing)>| {
-            line.first_key_value().map(|(_, (arrival, _))| Reverse((load(usage, line.len()), *arrival, usage, *sender)))
-        };
-        let usage = |sender: &Address| self.usage.get(sender).copied().unwrap_or_default();
-        let mut turns: BinaryHeap<_> =
-            self.waiting.iter().filter_map(|(sender, line)| turn(sender, usage(sender), line)).collect();
-        let (mut taken, mut total) = (Vec::new(), 0);
-        while let Some(Reverse((load, _, usage, sender))) = turns.pop()
-            && total < limit(load)
-            && let Some(line) = self.waiting.get_mut(&sender)
-            && let Some((_, (_, outgoing))) = line.pop_first()
-        {
+
+        let mut turns: BinaryHeap<_> = self
+            .waiting
+            .iter()
+            .filter_map(|(sender, line)| Turn::of(*sender, self.usage_of(sender), line))
+            .map(Reverse)
+            .collect();
+        let mut taken = Vec::new();
+        let mut taken_weight = 0;
+
+        while let Some(Reverse(Turn { load, usage, sender, .. })) = turns.pop() {
+            let limit = if load < LIGHT_LOAD { light_room } else { room };
+            if taken_weight >= limit {
+                break;
+            }
+            let Some(line) = self.waiting.get_mut(&sender) else { break };
+            let Some((_, Waiting { outgoing, .. })) = line.pop_first() else { break };
+
             let weight = bizra_transaction::weight(&outgoing.bytes);
-            total += weight;
+            taken_weight += weight;
             taken.push(outgoing);
             self.usage.insert(sender, usage + weight);
-            match turn(&sender, usage + weight, line) {
-                Some(next) => turns.push(next),
+
+            match Turn::of(sender, usage + weight, line) {
+                Some(next) => turns.push(Reverse(next)),
                 None => drop(self.waiting.remove(&sender)),
             }
         }
         taken
+    }
+
+    fn usage_of(&self, sender: &Address) -> usize {
+        self.usage.get(sender).copied().unwrap_or_default()
     }
 
     /// Halves every sender's usage.

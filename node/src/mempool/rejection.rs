@@ -1,7 +1,7 @@
 //! The reasons for which a node rejects or drops a transaction, and their messages.
 //!
 //! The messages follow the retry rule ([`bizra_ledger::retry`]). Only `Expired` and `NonceTooLow` state that a
-//! transaction was not applied, and only [`super::standing`] creates them. No message suggests another nonce.
+//! transaction was not applied, and only [`super::outcome`] creates them. No message suggests another nonce.
 
 use bizra_simplex::types::Digest;
 use bizra_transaction::{ChainId, InvalidTransaction};

@@ -5,10 +5,17 @@ use std::collections::BTreeMap;
 use ahash::HashMap;
 use bizra_transaction::{Address, TransactionId};
 
+/// A pending transaction.
+struct Reservation {
+    id: TransactionId,
+    fee: u64,
+    weight: usize,
+}
+
 #[derive(Default)]
 struct Sender {
-    /// The ID, fee and weight of each pending transaction, by its nonce.
-    pending: BTreeMap<u64, (TransactionId, u64, usize)>,
+    /// By nonce.
+    pending: BTreeMap<u64, Reservation>,
     fees: u64,
     weight: usize,
     /// All nonces from the account's nonce up to this one, exclusive, are taken.
@@ -52,7 +59,7 @@ impl Senders {
     /// The sender's pending transactions with this nonce or a higher one.
     pub(super) fn ids_from(&self, sender: &Address, nonce: u64) -> Vec<TransactionId> {
         let pending = self.known.get(sender).into_iter().flat_map(|known| known.pending.range(nonce..));
-        pending.map(|(_, (id, ..))| *id).collect()
+        pending.map(|(_, reservation)| reservation.id).collect()
     }
 
     /// Total fees of the sender's pending transactions, in base units.
@@ -64,7 +71,7 @@ impl Senders {
     pub(super) fn insert(&mut self, sender: Address, nonce: u64, id: TransactionId, fee: u64, weight: usize) {
         let known = self.known.entry(sender).or_default();
         self.active += usize::from(known.pending.is_empty());
-        known.pending.insert(nonce, (id, fee, weight));
+        known.pending.insert(nonce, Reservation { id, fee, weight });
         known.weight += weight;
         known.fees = known.fees.saturating_add(fee);
         known.next = nonce.saturating_add(1);
@@ -74,7 +81,7 @@ impl Senders {
     /// Removes a pending transaction. Its nonce becomes free unless it was consumed.
     pub(super) fn remove(&mut self, sender: &Address, nonce: u64, nonce_used: bool) {
         let Some(known) = self.known.get_mut(sender) else { return };
-        let Some((_, fee, weight)) = known.pending.remove(&nonce) else { return };
+        let Some(Reservation { fee, weight, .. }) = known.pending.remove(&nonce) else { return };
         self.active -= usize::from(known.pending.is_empty());
         known.fees = known.fees.saturating_sub(fee);
         known.weight -= weight;
@@ -86,7 +93,11 @@ impl Senders {
     /// Evicts senders that have had nothing pending since the last call. Eviction is delayed because a recently read
     /// account may not yet reflect a transaction that was just applied.
     pub(super) fn evict_idle(&mut self) {
-        self.known.retain(|_, known| !std::mem::replace(&mut known.idle, known.pending.is_empty()));
+        self.known.retain(|_, known| {
+            let was_idle = known.idle;
+            known.idle = known.pending.is_empty();
+            !was_idle
+        });
     }
 }
 

@@ -9,11 +9,11 @@ use bizra_transaction::{Address, TraceId};
 use bytes::Bytes;
 
 use super::admission::{Admission, Validated};
-use super::answers::{AnswerTo, Answers};
 use super::backlog::SENDER_SHARE_MIN;
 use super::pending::PendingSet;
 use super::rejection::Rejection;
 use super::relaying::Outgoing;
+use super::replies::{Replies, ReplyTo};
 use crate::state::Account;
 
 /// How long a transaction waits for the ones before it.
@@ -30,8 +30,15 @@ const HELD_SHARED_MAX: usize = 16_384;
 pub(super) struct Submission {
     pub(super) bytes: Bytes,
     pub(super) trace: TraceId,
-    pub(super) answer: AnswerTo,
+    pub(super) answer: ReplyTo,
     pub(super) validated: Validated,
+}
+
+/// Orders a sender's held transactions.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct HeldKey {
+    nonce: u64,
+    arrival: u64,
 }
 
 struct Held {
@@ -45,21 +52,20 @@ struct Held {
 pub(super) struct Round<'a> {
     pub(super) now: Instant,
     pub(super) pending: &'a mut PendingSet,
-    pub(super) answers: &'a mut Answers,
+    pub(super) replies: &'a mut Replies,
     /// True if this node relays, so that validators decide on admission.
     pub(super) relays: bool,
     /// The transactions to order or to relay now, in sending order.
     pub(super) outgoing: Vec<Outgoing>,
     /// Transactions whose nonce is too low. Each may itself have been finalized since it was checked, through this node
     /// or another.
-    pub(super) late: Vec<(Validated, AnswerTo)>,
+    pub(super) late: Vec<(Validated, ReplyTo)>,
 }
 
 /// Holds early transactions until their nonce is next.
 #[derive(Default)]
 pub(super) struct Sequencer {
-    /// By sender, nonce and arrival.
-    held: HashMap<Address, BTreeMap<(u64, u64), Held>>,
+    held: HashMap<Address, BTreeMap<HeldKey, Held>>,
     weight: usize,
     arrivals: u64,
 }
@@ -96,12 +102,13 @@ impl Sequencer {
     pub(super) fn follow(&mut self, sender: &Address, account: &Account, round: &mut Round<'_>) {
         while let Some(held) = self.held.get_mut(sender) {
             let next = round.pending.senders().next(sender, account.nonce);
-            let Some(first) = held.first_entry().filter(|first| first.key().0 <= next) else { return };
+            let Some(first) = held.first_entry().filter(|first| first.key().nonce <= next) else { return };
             let submission = first.remove().submission;
             self.weight -= submission.validated.weight;
             if held.is_empty() {
                 self.held.remove(sender);
             }
+
             let decision = round.evaluate(&submission.validated, account);
             round.settle(submission, decision);
         }
@@ -113,12 +120,13 @@ impl Sequencer {
         if self.weight >= HELD_MAX || self.count(&sender) >= share {
             return round.settle(submission, Decision::Reject(Rejection::NonceTooHigh { expected }));
         }
+
         self.weight += submission.validated.weight;
         self.arrivals += 1;
         // The copy releases the buffer of the whole request.
         let submission = Submission { bytes: Bytes::copy_from_slice(&submission.bytes), ..submission };
         let held = Held { submission, expected, since: round.now };
-        self.held.entry(sender).or_default().insert((nonce, self.arrivals), held);
+        self.held.entry(sender).or_default().insert(HeldKey { nonce, arrival: self.arrivals }, held);
     }
 
     /// Rejects the transactions that were held too long, or all held transactions if `reason` is set.
@@ -156,6 +164,7 @@ impl Round<'_> {
         if self.pending.contains(&id) {
             return Decision::Duplicate;
         }
+
         let senders = self.pending.senders();
         if senders.is_taken(&sender, nonce) {
             return Decision::Reject(Rejection::NonceTaken { nonce });
@@ -164,12 +173,16 @@ impl Round<'_> {
         if nonce < next {
             return Decision::Late;
         }
+
         // A sender with pending transactions may be about to receive funds, so its balance must cover only their fees.
         let covers = |cost: Option<u64>| cost.is_some_and(|cost| cost <= account.balance);
-        let alone = senders.count(&sender) == 0;
-        if !covers(senders.fees(&sender).checked_add(fee)) || alone && !covers(cost) {
+        let has_pending = senders.count(&sender) > 0;
+        let all_fees = senders.fees(&sender).checked_add(fee);
+        let can_pay = covers(all_fees) && (has_pending || covers(cost));
+        if !can_pay {
             return Decision::Reject(Rejection::InsufficientBalance { balance: account.balance });
         }
+
         if nonce > next { Decision::Early(next) } else { Decision::Admit }
     }
 
@@ -177,12 +190,12 @@ impl Round<'_> {
         let Submission { bytes, trace, answer, validated } = submission;
         let Validated { id, sender, nonce, .. } = validated;
         let result = match decision {
-            Decision::Duplicate if self.answers.is_relayed(&id) => return self.answers.relay(id, answer),
+            Decision::Duplicate if self.replies.is_relayed(&id) => return self.replies.relay(id, answer),
             Decision::Duplicate => self.pending.join(&id, answer.sink()),
             Decision::Admit if self.relays => {
                 self.pending.insert(validated, None, self.now);
                 self.outgoing.push(Outgoing { id, sender, nonce, trace, bytes });
-                return self.answers.relay(id, answer);
+                return self.replies.relay(id, answer);
             }
             Decision::Admit => {
                 let outgoing = Outgoing { id, sender, nonce, trace, bytes };
@@ -193,6 +206,6 @@ impl Round<'_> {
             Decision::Early(expected) => Err(Rejection::NonceTooHigh { expected }),
             Decision::Reject(rejection) => Err(rejection),
         };
-        self.answers.answer(answer, Admission { id: Some(id), result });
+        self.replies.answer(answer, Admission { id: Some(id), result });
     }
 }

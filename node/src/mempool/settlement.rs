@@ -7,12 +7,12 @@
 use std::time::Instant;
 
 use super::admission::{Admission, Validated};
-use super::answers::{AnswerTo, Answers};
 use super::events::StreamEvent;
+use super::outcome::{self, Finding, Seen};
 use super::pending::{self, Doubt, Notices};
 use super::pool::Shared;
 use super::rejection::Rejection;
-use super::standing::{self, Finding, Seen};
+use super::replies::{Replies, ReplyTo};
 use crate::state::{Account, Receipt, Skip};
 use crate::storage::StorageError;
 
@@ -24,33 +24,38 @@ enum Action {
 }
 
 /// Resolves, drops or keeps each doubted transaction.
-pub(super) fn settle_doubts(shared: &Shared, answers: &mut Answers) {
+pub(super) fn settle_doubts(shared: &Shared, replies: &mut Replies) {
     let (transactions, doubts): (Vec<_>, Vec<_>) = pending::lock(&shared.pending).take_doubts().into_iter().unzip();
     if transactions.is_empty() {
         return;
     }
+
     let actions = decide(shared, &transactions, doubts).unwrap_or_else(|error| {
         tracing::error!(%error, "admission cannot read the ledger");
         transactions.iter().map(|_| (Action::Drop(Rejection::Unavailable), Account::default())).collect()
     });
-    let (mut pending, mut notices, now) = (pending::lock(&shared.pending), Notices::default(), Instant::now());
+
+    let mut pending = pending::lock(&shared.pending);
+    let mut notices = Notices::default();
+    let now = Instant::now();
     for (Validated { id, nonce, .. }, (action, account)) in transactions.into_iter().zip(actions) {
         let nonce_used = nonce < account.nonce;
         match action {
             Action::Keep => {}
             Action::Resolve(receipt) => {
                 pending.resolve(&receipt, nonce_used, now, &mut notices);
-                answers.answer_relayed_final(id);
+                replies.answer_relayed_final(id);
             }
             Action::Drop(rejection) => {
                 for (id, rejection) in pending.reject(id, rejection, nonce_used) {
-                    for to in answers.take_relayed(&id) {
-                        answers.answer(to, Admission { id: Some(id), result: Err(rejection.clone()) });
+                    for to in replies.take_relayed(&id) {
+                        replies.answer(to, Admission { id: Some(id), result: Err(rejection.clone()) });
                     }
                 }
             }
         }
     }
+
     shared.metrics.set_pending(pending.len());
     drop(pending);
     for (sink, receipts) in notices.into_values() {
@@ -64,7 +69,8 @@ fn decide(
     doubts: Vec<Doubt>,
 ) -> Result<Vec<(Action, Account)>, StorageError> {
     let mut actions = Vec::with_capacity(doubts.len());
-    for ((transaction, doubt), (finding, account)) in transactions.iter().zip(doubts).zip(find(shared, transactions)?) {
+    let findings = find(shared, transactions)?;
+    for ((transaction, doubt), (finding, account)) in transactions.iter().zip(doubts).zip(findings) {
         let action = match (finding, doubt) {
             (Finding::Executed, _) => {
                 let record = shared.ledger.transaction(&transaction.id)?;
@@ -72,45 +78,52 @@ fn decide(
             }
             (Finding::Closed(rejection), _) | (Finding::Open, Doubt::Drop(rejection)) => Action::Drop(rejection),
             (Finding::Open, Doubt::Keep) => Action::Keep,
-            (Finding::Open, Doubt::Skipped(skip)) => Action::Drop(match skip {
-                Skip::Unpaid => Rejection::InsufficientBalance { balance: account.balance },
-                Skip::UnknownSender => Rejection::UnknownSender,
-                Skip::FeeTooLow => Rejection::FeeTooLow { minimum: shared.ledger.policy()?.minimum_fee },
-                Skip::Busy => Rejection::Busy,
-                Skip::Unauthorized => Rejection::Unauthorized,
-                // The ledger does not confirm these, or the transaction would not be open.
-                Skip::Known | Skip::Used | Skip::Expired | Skip::Early => Rejection::TimedOut,
-            }),
+            (Finding::Open, Doubt::Skipped(skip)) => Action::Drop(rejection_of(skip, account, shared)?),
         };
         actions.push((action, account));
     }
     Ok(actions)
 }
 
+/// Returns the rejection of an open transaction that a block skipped.
+fn rejection_of(skip: Skip, account: Account, shared: &Shared) -> Result<Rejection, StorageError> {
+    Ok(match skip {
+        Skip::Unpaid => Rejection::InsufficientBalance { balance: account.balance },
+        Skip::UnknownSender => Rejection::UnknownSender,
+        Skip::FeeTooLow => Rejection::FeeTooLow { minimum: shared.ledger.policy()?.minimum_fee },
+        Skip::Busy => Rejection::Busy,
+        Skip::Unauthorized => Rejection::Unauthorized,
+        // The ledger does not confirm these, or the transaction would not be open.
+        Skip::Known | Skip::Used | Skip::Expired | Skip::Early => Rejection::TimedOut,
+    })
+}
+
 /// Answers submissions whose nonce was used after their checks, possibly by a copy of the same transaction.
-pub(super) fn answer_late(shared: &Shared, answers: &mut Answers, late: Vec<(Validated, AnswerTo)>) {
+pub(super) fn answer_late(shared: &Shared, replies: &mut Replies, late: Vec<(Validated, ReplyTo)>) {
     if late.is_empty() {
         return;
     }
+
     let transactions: Vec<_> = late.iter().map(|(validated, _)| *validated).collect();
     let findings = find(shared, &transactions);
     let findings = findings.inspect_err(|error| tracing::error!(%error, "admission cannot read the ledger"));
     let mut findings = findings.into_iter().flatten();
+
     for (Validated { id, nonce, .. }, to) in late {
         let rejection = match findings.next() {
             Some((Finding::Executed, _)) => {
-                answers.answer_final(to, id);
+                replies.answer_final(to, id);
                 continue;
             }
             Some((Finding::Closed(rejection), _)) => rejection,
             Some((Finding::Open, _)) => Rejection::NonceTaken { nonce },
             None => Rejection::Unavailable,
         };
-        answers.answer(to, Admission { id: Some(id), result: Err(rejection) });
+        replies.answer(to, Admission { id: Some(id), result: Err(rejection) });
     }
 }
 
 fn find(shared: &Shared, transactions: &[Validated]) -> Result<Vec<(Finding, Account)>, StorageError> {
     let height = *shared.finalized_height.borrow();
-    standing::read(&shared.ledger, height, transactions, Seen::Unused)
+    outcome::read(&shared.ledger, height, transactions, Seen::Unused)
 }

@@ -98,23 +98,24 @@ impl Tracker {
     }
 
     fn record(&mut self, event: StreamEvent) {
-        let mut advance = |number: u64, outcome| {
-            // A receipt can overtake its admission if another validator ordered a copy.
-            if let Some(known @ (Outcome::Submitted | Outcome::Admitted)) = self.outcomes.get_mut(number as usize) {
-                *known = outcome;
-            }
-        };
         match event {
             StreamEvent::Admissions(admissions) => {
                 for (number, admission) in admissions {
-                    advance(number, admission.result.map_or_else(Outcome::Rejected, |()| Outcome::Admitted));
+                    self.advance(number, admission.result.map_or_else(Outcome::Rejected, |()| Outcome::Admitted));
                 }
             }
             StreamEvent::Receipts(receipts) => {
                 for (number, receipt) in receipts {
-                    advance(number, Outcome::Finalized(receipt));
+                    self.advance(number, Outcome::Finalized(receipt));
                 }
             }
+        }
+    }
+
+    /// Sets an outcome unless it is final. A receipt can overtake its admission if another validator ordered a copy.
+    fn advance(&mut self, number: u64, outcome: Outcome) {
+        if let Some(known @ (Outcome::Submitted | Outcome::Admitted)) = self.outcomes.get_mut(number as usize) {
+            *known = outcome;
         }
     }
 }

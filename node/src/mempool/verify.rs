@@ -56,6 +56,14 @@ impl PayloadError {
     }
 }
 
+/// A payload whose layout and encodings are valid, and whose signatures remain to be checked.
+struct Decoded {
+    /// Its position among the payloads.
+    position: usize,
+    /// Its signatures among those of all payloads.
+    items: Range<usize>,
+}
+
 /// Verifies the payloads of other validators. Caches sender keys between calls.
 pub struct PayloadVerifier {
     chain: ChainId,
@@ -79,24 +87,20 @@ impl PayloadVerifier {
     pub fn verify(&self, payloads: &[(Bytes, Protocol)]) -> Vec<Result<(), PayloadError>> {
         let mut results = Vec::with_capacity(payloads.len());
         let mut items = Vec::new();
-        let mut queue: Vec<(usize, Range<usize>)> = Vec::new();
+        let mut decoded = Vec::new();
         for (index, (payload, protocol)) in payloads.iter().enumerate() {
             let start = items.len();
             let result = collect_items(&self.chain, *protocol, payload, &mut items);
             match result {
-                Ok(()) => queue.push((index, start..items.len())),
+                Ok(()) => decoded.push(Decoded { position: index, items: start..items.len() }),
                 Err(_) => items.truncate(start),
             }
             results.push(result);
         }
-        let mut rest = queue.as_slice();
+
+        let mut rest = decoded.as_slice();
         while !rest.is_empty() {
-            let mut signatures = 0;
-            let within = rest.iter().take_while(|(_, range)| {
-                signatures += range.len();
-                signatures <= SIGNATURES_AT_ONCE_MAX
-            });
-            let (group, later) = rest.split_at(within.count().max(1));
+            let (group, later) = rest.split_at(group_length(rest));
             self.bisect(group, &items, &mut results);
             rest = later;
         }
@@ -104,15 +108,19 @@ impl PayloadVerifier {
     }
 
     /// Marks the payloads of `group` that hold an invalid signature.
-    fn bisect(&self, group: &[(usize, Range<usize>)], items: &[Item<'_>], results: &mut [Result<(), PayloadError>]) {
-        if let [(payload, range)] = group {
-            let invalid = items.get(range.clone()).map(|items| self.signatures.find_invalid(items)).unwrap_or_default();
-            if let (Some(index), Some(result)) = (invalid.first(), results.get_mut(*payload)) {
-                *result = Err(PayloadError::InvalidSignature { index: items[range.start + index].place as u32 });
+    fn bisect(&self, group: &[Decoded], items: &[Item<'_>], results: &mut [Result<(), PayloadError>]) {
+        let items_of = |payload: &Decoded| items.get(payload.items.clone()).unwrap_or_default();
+        if let [payload] = group {
+            let own = items_of(payload);
+            if let Some(&first_invalid) = self.signatures.find_invalid(own).first()
+                && let Some(result) = results.get_mut(payload.position)
+            {
+                *result = Err(PayloadError::InvalidSignature { index: own[first_invalid].place as u32 });
             }
             return;
         }
-        let all = group.iter().flat_map(|(_, range)| items.get(range.clone()).unwrap_or_default());
+
+        let all = group.iter().flat_map(items_of);
         if self.signatures.all_valid(all) {
             return;
         }
@@ -120,6 +128,16 @@ impl PayloadVerifier {
         self.bisect(left, items, results);
         self.bisect(right, items, results);
     }
+}
+
+/// Returns how many of the first payloads fit into one equation, but at least one.
+fn group_length(payloads: &[Decoded]) -> usize {
+    let mut signatures = 0;
+    let fitting = payloads.iter().take_while(|payload| {
+        signatures += payload.items.len();
+        signatures <= SIGNATURES_AT_ONCE_MAX
+    });
+    fitting.count().max(1)
 }
 
 fn collect_items<'a>(

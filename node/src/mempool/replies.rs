@@ -21,14 +21,14 @@ pub(super) enum Reply {
 
 /// The destination of one transaction's result.
 #[derive(Clone)]
-pub(super) enum AnswerTo {
+pub(super) enum ReplyTo {
     /// A position in a request that gets a single response.
     Place { request: u64, place: usize },
     /// A stream.
     Stream(EventSink),
 }
 
-impl AnswerTo {
+impl ReplyTo {
     /// The stream to notify when the transaction is finalized.
     pub(super) fn sink(&self) -> Option<&EventSink> {
         match self {
@@ -41,12 +41,12 @@ impl AnswerTo {
 /// A request with outstanding results.
 struct Open {
     reply: oneshot::Sender<Vec<Admission>>,
-    answers: Vec<Option<Admission>>,
+    results: Vec<Option<Admission>>,
     missing: usize,
 }
 
 /// Collects admission results and delivers them.
-pub(super) struct Answers {
+pub(super) struct Replies {
     metrics: TransactionMetrics,
     ledger: LedgerReader,
     open: HashMap<u64, Open>,
@@ -56,10 +56,10 @@ pub(super) struct Answers {
     /// Transactions that were already finalized on submission, and the streams that get their receipt after the result.
     past: Vec<(EventSink, TransactionId)>,
     /// Submitters that wait for a validator's response.
-    relayed: HashMap<TransactionId, Vec<AnswerTo>>,
+    relayed: HashMap<TransactionId, Vec<ReplyTo>>,
 }
 
-impl Answers {
+impl Replies {
     pub(super) fn new(metrics: TransactionMetrics, ledger: LedgerReader) -> Self {
         Self {
             metrics,
@@ -73,9 +73,9 @@ impl Answers {
     }
 
     /// Registers a request of `count` transactions and returns the destination of each result.
-    pub(super) fn expect(&mut self, reply: Reply, count: usize) -> Vec<AnswerTo> {
+    pub(super) fn expect(&mut self, reply: Reply, count: usize) -> Vec<ReplyTo> {
         match reply {
-            Reply::Stream(sink) => (0..count).map(|place| AnswerTo::Stream(sink.after(place))).collect(),
+            Reply::Stream(sink) => (0..count).map(|place| ReplyTo::Stream(sink.after(place))).collect(),
             Reply::Once(reply) if count == 0 => {
                 // The client may have disconnected.
                 let _ = reply.send(Vec::new());
@@ -84,47 +84,53 @@ impl Answers {
             Reply::Once(reply) => {
                 let request = self.next_request;
                 self.next_request += 1;
-                self.open.insert(request, Open { reply, answers: vec![None; count], missing: count });
-                (0..count).map(|place| AnswerTo::Place { request, place }).collect()
+                self.open.insert(request, Open { reply, results: vec![None; count], missing: count });
+                (0..count).map(|place| ReplyTo::Place { request, place }).collect()
             }
         }
     }
 
     /// Records one transaction's result. Streams receive it on [`Self::deliver`].
-    pub(super) fn answer(&mut self, to: AnswerTo, admission: Admission) {
+    pub(super) fn answer(&mut self, to: ReplyTo, admission: Admission) {
         match &admission.result {
             Ok(()) => self.metrics.admitted.inc(),
             Err(rejection) => self.metrics.rejected.with_label_values(&[rejection.reason()]).inc(),
         }
+
         match to {
-            AnswerTo::Stream(sink) => {
+            ReplyTo::Stream(sink) => {
                 let numbered = (sink.number, admission);
-                self.streams.entry(sink.stream).or_insert_with(|| (sink, Vec::new())).1.push(numbered);
+                let (_, queued) = self.streams.entry(sink.stream).or_insert_with(|| (sink, Vec::new()));
+                queued.push(numbered);
             }
-            AnswerTo::Place { request, place } => {
-                let Some(open) = self.open.get_mut(&request) else { return };
-                if let Some(answer) = open.answers.get_mut(place) {
-                    open.missing -= usize::from(answer.is_none());
-                    *answer = Some(admission);
-                }
-                if open.missing == 0
-                    && let Some(open) = self.open.remove(&request)
-                {
-                    // The client may have disconnected. The transactions stay admitted.
-                    let _ = open.reply.send(open.answers.into_iter().flatten().collect());
-                }
-            }
+            ReplyTo::Place { request, place } => self.answer_in_request(request, place, admission),
+        }
+    }
+
+    /// Records one result of a request, and responds once the request has all of them.
+    fn answer_in_request(&mut self, request: u64, place: usize, admission: Admission) {
+        let Some(open) = self.open.get_mut(&request) else { return };
+        if let Some(result) = open.results.get_mut(place) {
+            open.missing -= usize::from(result.is_none());
+            *result = Some(admission);
+        }
+
+        if open.missing == 0
+            && let Some(open) = self.open.remove(&request)
+        {
+            // The client may have disconnected. The transactions stay admitted.
+            let _ = open.reply.send(open.results.into_iter().flatten().collect());
         }
     }
 
     /// Reports an already finalized transaction as admitted. A stream also gets its receipt.
-    pub(super) fn answer_final(&mut self, to: AnswerTo, id: TransactionId) {
+    pub(super) fn answer_final(&mut self, to: ReplyTo, id: TransactionId) {
         self.past.extend(to.sink().map(|sink| (sink.clone(), id)));
         self.answer(to, Admission { id: Some(id), result: Ok(()) });
     }
 
     /// Defers the result until a validator responds.
-    pub(super) fn relay(&mut self, id: TransactionId, to: AnswerTo) {
+    pub(super) fn relay(&mut self, id: TransactionId, to: ReplyTo) {
         self.relayed.entry(id).or_default().push(to);
     }
 
@@ -134,7 +140,7 @@ impl Answers {
     }
 
     /// Takes the submitters that were waiting for a validator's response.
-    pub(super) fn take_relayed(&mut self, id: &TransactionId) -> Vec<AnswerTo> {
+    pub(super) fn take_relayed(&mut self, id: &TransactionId) -> Vec<ReplyTo> {
         self.relayed.remove(id).unwrap_or_default()
     }
 

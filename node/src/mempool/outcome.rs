@@ -42,16 +42,22 @@ pub(super) fn read(
 ) -> Result<Vec<(Finding, Account)>, StorageError> {
     let senders: Vec<_> = transactions.iter().map(|transaction| transaction.sender).collect();
     let accounts = ledger.accounts(&senders)?;
+
     // Nearly all transactions have an unused nonce, which makes a receipt lookup unnecessary.
-    let all = ledger.has_free_failures(height)?;
-    let pairs = || transactions.iter().zip(accounts.iter().copied());
-    let ids: Vec<_> =
-        pairs().filter(|(one, account)| all || one.nonce < account.nonce).map(|(one, _)| one.id).collect();
+    let has_free_failures = ledger.has_free_failures(height)?;
+    let ids: Vec<_> = transactions
+        .iter()
+        .zip(&accounts)
+        .filter(|(transaction, account)| has_free_failures || transaction.nonce < account.nonce)
+        .map(|(transaction, _)| transaction.id)
+        .collect();
     let executed: HashSet<_> =
-        ids.iter().zip(ledger.finalized(&ids)?).filter_map(|(id, is)| is.then_some(id)).collect();
+        ids.iter().zip(ledger.finalized(&ids)?).filter_map(|(id, is_finalized)| is_finalized.then_some(id)).collect();
     let oldest = if ids.is_empty() { 0 } else { ledger.oldest()? };
+
     let mut history = History { ledger, oldest, nonces: HashMap::default() };
-    let find = |(transaction, account): (&Validated, Account)| {
+    let mut findings = Vec::with_capacity(transactions.len());
+    for (transaction, account) in transactions.iter().zip(accounts) {
         let Validated { id, sender, nonce, expiry_height, checked_at, .. } = *transaction;
         let has_receipt = executed.contains(&id);
         let needs_history = !has_receipt && nonce < account.nonce;
@@ -61,6 +67,7 @@ pub(super) fn read(
             Seen::Unused if oldest <= checked_at + 1 => 0,
             Seen::Unused | Seen::Never => history.receipts_from_nonce(sender)?,
         };
+
         let evidence = Evidence { height, account_nonce: account.nonce, has_receipt, receipts_from_nonce };
         let finding = match evidence.standing(nonce, expiry_height) {
             Standing::Executed => Finding::Executed,
@@ -69,9 +76,9 @@ pub(super) fn read(
             Standing::Expired => Finding::Closed(Rejection::Expired { expiry_height }),
             Standing::Unknown => Finding::Closed(Rejection::Pruned { oldest }),
         };
-        Ok((finding, account))
-    };
-    pairs().map(find).collect()
+        findings.push((finding, account));
+    }
+    Ok(findings)
 }
 
 /// The senders' nonces at the node's oldest height.
@@ -87,6 +94,7 @@ impl History<'_> {
         if self.oldest == 0 {
             return Ok(0);
         }
+
         if self.nonces.len() < HISTORY_READS_MAX && !self.nonces.contains_key(&sender) {
             let nonce = match self.ledger.account(&sender, Some(self.oldest))? {
                 AtHeight::Found(account, _) => account.nonce,
