@@ -51,8 +51,10 @@ pub(super) async fn act(
 async fn execute(context: &Context, network: &Network, observed: &Observed, plan: &Plan) -> Result<(), ReconcileError> {
     let now = u64::try_from(Timestamp::now().as_second()).unwrap_or(0);
     let mut refused = None;
-    let (mut lacks_policy, mut is_closed) = (false, false);
+    let mut lacks_policy = false;
+    let mut is_closed = false;
     let api_service = names::api_service(&network.name_any());
+
     for step in &plan.steps {
         let (write, event) = match step {
             Step::Write(write, event) => (write.as_ref().clone(), event.clone()),
@@ -67,7 +69,9 @@ async fn execute(context: &Context, network: &Network, observed: &Observed, plan
                 (write, None)
             }
         };
-        let (target, applies) = (write.target(), matches!(write, Write::Apply(_)));
+
+        let target = write.target();
+        let applies = matches!(write, Write::Apply(_));
         let is_unprotected = match target.kind() {
             "Deployment" => lacks_policy,
             "Service" => is_closed && target.name() == api_service,
@@ -76,6 +80,7 @@ async fn execute(context: &Context, network: &Network, observed: &Observed, plan
         if applies && is_unprotected {
             continue;
         }
+
         // Even a write that seems to fail may change the CAs.
         if target.kind() == "Secret" {
             context.cache_sole_authority(network, None);
@@ -104,6 +109,7 @@ async fn execute(context: &Context, network: &Network, observed: &Observed, plan
             Err(error) => return Err(error.into()),
         }
     }
+
     refused.map_or(Ok(()), |error| Err(error.into()))
 }
 
@@ -134,15 +140,18 @@ pub(crate) fn create_authority(
     generation: u32,
     now: u64,
 ) -> Result<Write, ReconcileError> {
-    let (namespace, name) = (network.namespace().unwrap_or_default(), network.name_any());
+    let namespace = network.namespace().unwrap_or_default();
+    let name = network.name_any();
     let uid = network.uid().unwrap_or_default();
     let spec = &network.spec.certificates;
     let authority = CertificateAuthority::generate(&namespace, &name, generation, spec.authority_lifetime(), now)?;
+
     let annotations =
         [(labels::AUTHORITY_GENERATION, generation.to_string()), (labels::ROTATION, spec.rotation.to_string())];
     let mut all_labels = labels::of_network(&name);
     all_labels.insert(labels::NETWORK_NAMESPACE.to_owned(), namespace);
     all_labels.insert(labels::NETWORK_UID.to_owned(), uid.clone());
+
     let secret = Secret {
         metadata: ObjectMeta {
             name: Some(names::authority(&uid, generation)),
@@ -168,13 +177,16 @@ pub(super) fn issue(
     now: u64,
 ) -> Result<Option<Write>, ReconcileError> {
     let Some(issuer) = &plan.authorities.issuer else { return Ok(None) };
-    let (namespace, name) = (network.namespace().unwrap_or_default(), network.name_any());
+    let namespace = network.namespace().unwrap_or_default();
+    let name = network.name_any();
+
     let existing = observed.certificates.as_ref().and_then(|certificates| certificates.data.as_ref());
     let (nodes, operators) = plan.authorities.bundles();
     let mut data = BTreeMap::from([
         (config_map::AUTHORITY.to_owned(), nodes),
         (config_map::OPERATOR_AUTHORITY.to_owned(), operators),
     ]);
+
     for node in keep {
         let key = config_map::certificate_key(node);
         if let Some(certificate) = existing.and_then(|existing| existing.get(&key)) {
@@ -186,6 +198,7 @@ pub(super) fn issue(
         let certificate = issuer.authority.sign(request, &names, network.spec.certificates.node_lifetime(), now)?;
         data.insert(config_map::certificate_key(node), certificate);
     }
+
     let certificates = config_map::certificates(network, &name, &namespace, data);
     Ok(Some(Write::Apply(Manifest::of(&certificates)?.stamped())))
 }

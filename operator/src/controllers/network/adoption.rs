@@ -17,6 +17,7 @@ pub(super) fn adoptions(network: &Network, observed: &Observed) -> Vec<(Write, R
     let name = network.name_any();
     let mut writes = Vec::new();
     let is_own = |of: &str, object: &str| of == name && names::validator_ordinal(&name, object).is_some();
+
     for node in observed.nodes.iter().filter(|node| is_own(&node.spec.network_ref.name, &node.name_any())) {
         writes.extend(adoption(node, network, &labels::of_node(&name, &node.name_any())));
     }
@@ -26,6 +27,7 @@ pub(super) fn adoptions(network: &Network, observed: &Observed) -> Vec<(Write, R
             writes.extend(adoption(validator, network, &labels::of_node(&name, &validator.name_any())));
         }
     }
+
     writes.extend(shared(network, &observed.certificates));
     writes.extend(shared(network, observed.nodes_service.iter().chain(&observed.api_service)));
     writes.extend(shared(network, &observed.budget));
@@ -33,6 +35,7 @@ pub(super) fn adoptions(network: &Network, observed: &Observed) -> Vec<(Write, R
     writes.extend(shared(network, &observed.backup.pool));
     writes.extend(shared(network, &observed.backup.policy));
     writes.extend(shared(network, &observed.backup.seed));
+
     if let Ok(gateway) = &observed.gateway {
         writes.extend(shared(network, &gateway.config_maps));
         writes.extend(shared(network, &gateway.services));
@@ -41,11 +44,13 @@ pub(super) fn adoptions(network: &Network, observed: &Observed) -> Vec<(Write, R
         writes.extend(shared(network, &gateway.deployments));
         writes.extend(shared(network, &gateway.autoscalers));
     }
+
     if let Ok(projections) = &observed.projections {
         writes.extend(shared(network, &projections.services));
         writes.extend(shared(network, &projections.policies));
         writes.extend(shared(network, &projections.deployments));
     }
+
     writes
 }
 

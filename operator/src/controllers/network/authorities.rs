@@ -124,9 +124,16 @@ pub fn decide(network: &Network, observed: &Observed) -> Decision {
     let now = u64::try_from(observed.now.as_second()).unwrap_or(0);
     if observed.unreadable_authority.is_some() {
         // Nodes may trust the unreadable CA, so do not create, trust or retire any CA.
-        let (trusted, retired) = (Vec::new(), Vec::new());
-        return Decision { issuer: None, trusted, retired, create: None, stage: Stage::Alone, due_at: None };
+        return Decision {
+            issuer: None,
+            trusted: Vec::new(),
+            retired: Vec::new(),
+            create: None,
+            stage: Stage::Alone,
+            due_at: None,
+        };
     }
+
     let published = Published::read(observed);
     let mut stored = observed.authorities.clone();
     stored.sort_by_key(|stored| stored.generation);
@@ -138,44 +145,44 @@ pub fn decide(network: &Network, observed: &Observed) -> Decision {
         stage: Stage::Alone,
         due_at: None,
     };
+
     let Some(newest) = decision.trusted.last().cloned() else {
         decision.create = Some(1);
         return decision;
     };
     decision.issuer = Some(newest.clone());
+
     let Some(facts) = inspect(&newest.authority.certificate) else { return decision };
     let Some(previous) = decision.trusted.iter().rev().nth(1).cloned() else {
         // Do not rotate before the first certificates are published.
-        let wanted = spec.rotation > newest.rotation || is_due(&facts, spec.authority_lifetime(), now);
-        decision.create = (wanted && published.any).then(|| newest.generation.saturating_add(1));
+        let is_rotation_due = spec.rotation > newest.rotation || is_due(&facts, spec.authority_lifetime(), now);
+        decision.create = (is_rotation_due && published.exists).then(|| newest.generation.saturating_add(1));
         let renewals = published.leaves.values().map(CertificateFacts::renew_at);
         decision.due_at = renewals.chain([facts.renew_at()]).min();
         return decision;
     };
 
     let running = running(observed);
-    let lacking = |has: &dyn Fn(&NodeStatus) -> bool| -> Vec<String> {
-        let has = |reported: &ReportedStatus| matches!(reported, ReportedStatus::Status(polled) if has(polled));
-        running.iter().filter(|(_, reported)| !has(reported)).map(|(name, _)| name.clone()).collect()
-    };
-    let operators = inspect(&newest.authority.operator_certificate).map(|facts| facts.fingerprint);
-    let unaware = lacking(&|polled| {
+    let operator_fingerprint = inspect(&newest.authority.operator_certificate).map(|facts| facts.fingerprint);
+    let unaware = unconfirmed(&running, |polled| {
         let trusts = |fingerprint: &String| polled.trusted_authorities.contains(fingerprint);
-        trusts(&facts.fingerprint) && operators.as_ref().is_some_and(trusts)
+        trusts(&facts.fingerprint) && operator_fingerprint.as_ref().is_some_and(trusts)
     });
-    let handed_over = published.leaves.values().any(|leaf| is_signed_by(leaf, &newest.authority));
-    let introduced = published.names(&newest.authority) && unaware.is_empty();
-    let end = inspect(&previous.authority.certificate);
-    if !handed_over && !introduced && end.as_ref().is_none_or(|end| now < latest_introduction(end)) {
+    let is_handed_over = published.leaves.values().any(|leaf| is_signed_by(leaf, &newest.authority));
+    let is_introduced = published.includes(&newest.authority) && unaware.is_empty();
+    let previous_facts = inspect(&previous.authority.certificate);
+    let can_wait = previous_facts.as_ref().is_none_or(|previous| now < latest_introduction(previous));
+    if !is_handed_over && !is_introduced && can_wait {
         decision.issuer = Some(previous);
         decision.stage = Stage::Introducing(unaware);
         return decision;
     }
-    let behind = lacking(&|polled| polled.certificate_authority == facts.fingerprint);
+
+    let behind = unconfirmed(&running, |polled| polled.certificate_authority == facts.fingerprint);
     let mut leaves = published.leaves.values().peekable();
-    let all_signed = leaves.peek().is_some() && leaves.all(|leaf| is_signed_by(leaf, &newest.authority));
-    let over = end.is_some_and(|end| now >= end.not_after);
-    if all_signed && (behind.is_empty() || over) {
+    let are_all_reissued = leaves.peek().is_some() && leaves.all(|leaf| is_signed_by(leaf, &newest.authority));
+    let has_previous_expired = previous_facts.is_some_and(|previous| now >= previous.not_after);
+    if are_all_reissued && (behind.is_empty() || has_previous_expired) {
         decision.retired = std::mem::take(&mut decision.trusted);
         decision.trusted = decision.retired.pop().into_iter().collect();
     }
@@ -183,14 +190,24 @@ pub fn decide(network: &Network, observed: &Observed) -> Decision {
     decision
 }
 
+/// Names of the running nodes that have no status, or whose status does not pass `confirms`.
+fn unconfirmed(running: &[(String, ReportedStatus)], confirms: impl Fn(&NodeStatus) -> bool) -> Vec<String> {
+    running
+        .iter()
+        .filter(|(_, reported)| !reported.status().is_some_and(&confirms))
+        .map(|(name, _)| name.clone())
+        .collect()
+}
+
 /// The time at which a sixth of a CA's lifetime remains.
-fn latest_introduction(end: &CertificateFacts) -> u64 {
-    end.not_after.saturating_sub(end.not_after.saturating_sub(end.not_before) / 6)
+fn latest_introduction(authority: &CertificateFacts) -> u64 {
+    let lifetime = authority.not_after.saturating_sub(authority.not_before);
+    authority.not_after.saturating_sub(lifetime / 6)
 }
 
 /// The certificates and CA bundles published to nodes.
 struct Published {
-    any: bool,
+    exists: bool,
     authorities: String,
     operators: String,
     leaves: BTreeMap<String, CertificateFacts>,
@@ -205,7 +222,7 @@ impl Published {
             observed.nodes.iter().map(|node| config_map::certificate_key(&node.name_any())).collect();
         let leaves = data.into_iter().flatten().filter(|(key, _)| nodes.contains(*key));
         Self {
-            any: data.is_some(),
+            exists: data.is_some(),
             authorities: text(config_map::AUTHORITY),
             operators: text(config_map::OPERATOR_AUTHORITY),
             leaves: leaves.filter_map(|(key, text)| Some((key.clone(), inspect(text)?))).collect(),
@@ -213,7 +230,7 @@ impl Published {
     }
 
     /// True if the published bundles include this CA.
-    fn names(&self, authority: &CertificateAuthority) -> bool {
+    fn includes(&self, authority: &CertificateAuthority) -> bool {
         self.authorities.contains(&authority.certificate) && self.operators.contains(&authority.operator_certificate)
     }
 }

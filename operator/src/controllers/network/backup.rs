@@ -99,14 +99,18 @@ pub(super) async fn observe(
     nodes: &[BizraNode],
     genesis: Option<&ConfigMap>,
 ) -> Result<Parts, ReconcileError> {
-    let (namespace, name) = (network.namespace().unwrap_or_default(), network.name_any());
-    let (own, seed, what) = (names::backup(&name), names::encrypted_seed(&name), "the backup");
+    let namespace = network.namespace().unwrap_or_default();
+    let name = network.name_any();
+    let backup_name = names::backup(&name);
+    let seed_name = names::encrypted_seed(&name);
+    let what = "the backup";
     let mut parts = Parts {
-        pool: reading::if_watched(context, Source::Cache, &namespace, &own, what).await?,
-        policy: reading::if_watched(context, Source::Cache, &namespace, &own, what).await?,
-        seed: reading::if_watched(context, Source::Cache, &namespace, &seed, what).await?,
+        pool: reading::if_watched(context, Source::Cache, &namespace, &backup_name, what).await?,
+        policy: reading::if_watched(context, Source::Cache, &namespace, &backup_name, what).await?,
+        seed: reading::if_watched(context, Source::Cache, &namespace, &seed_name, what).await?,
         ..Parts::default()
     };
+
     let file = genesis.and_then(|genesis| genesis.data.as_ref()?.get(genesis::FILE));
     let Some(file) = file.filter(|_| wants_seed(network, nodes)) else { return Ok(parts) };
     let recipients = &context.settings.owner_seed_recipients;
@@ -114,6 +118,7 @@ pub(super) async fn observe(
         parts.seed_error = Some("the operator has no recipients; set the chart value ownerSeedRecipients".to_owned());
         return Ok(parts);
     }
+
     let wanted = genesis::hash(&recipients.iter().fold(genesis::hash(file), |all, one| all + &one.text()));
     if parts.seed.as_ref().is_none_or(|live| pod::annotation(&live.metadata, labels::ENCRYPTED_FOR) != Some(&wanted)) {
         let secret = owners::read(context, network).await?;

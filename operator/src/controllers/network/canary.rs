@@ -53,7 +53,9 @@ pub fn is_on_trial<'a>(
 /// Why validators must not get this image yet. `None` if they may, or if the network has no canary.
 pub fn objection(network: &Network, observed: &Observed, image: &ImageSpec) -> Option<Progress> {
     let canary = network.spec.canary.as_ref()?;
-    let (pool, reference) = (&canary.pool, image_reference(image));
+    let pool = &canary.pool;
+    let reference = image_reference(image);
+
     let mut steady_since = None;
     let mut waiting = None;
     for node in observed.nodes.iter().filter(|node| is_canary(network, node)) {
@@ -75,6 +77,7 @@ pub fn objection(network: &Network, observed: &Observed, image: &ImageSpec) -> O
             }
         }
     }
+
     if let Some(waiting) = waiting {
         return Some(Progress::Waiting(Reason::new(Code::WaitingForCanary, waiting)));
     }
@@ -84,6 +87,7 @@ pub fn objection(network: &Network, observed: &Observed, image: &ImageSpec) -> O
         );
         return Some(Progress::Stalled(Reason::new(Code::CanaryMissing, message)));
     };
+
     let due = since + SignedDuration::from_secs(i64::from(canary.soak_seconds));
     (observed.now < due).then(|| {
         let message = format!("NodePool {pool} is running image {reference}; the validator rollout starts at {due:.0}");
@@ -110,6 +114,7 @@ fn evaluate(node: &BizraNode, pod: Option<&Pod>, reference: &str, overdue: Times
             own => pending(&format!("has image {own}; remove spec.image from that pool, or update it too")),
         };
     }
+
     let status = pod::node_status(pod);
     if let Some(status) = status.filter(|status| status.restart_count > 0) {
         let ended = status.last_state.as_ref().and_then(|state| state.terminated.as_ref());
@@ -117,6 +122,7 @@ fn evaluate(node: &BizraNode, pod: Option<&Pod>, reference: &str, overdue: Times
         let why = why.map(|why| format!(" ({}: {})", why.code, shorten(&why.message, TERMINATION_MESSAGE_MAX_BYTES)));
         return Err(NotPassed::Failure(format!("has restarted{}", why.unwrap_or_default())));
     }
+
     let running = status.and_then(|status| status.state.as_ref()?.running.as_ref()?.started_at.as_ref());
     let current = node.status.as_ref().filter(|status| Some(status.observed_generation) == node.metadata.generation);
     let ready = current.and_then(|status| find(&status.conditions, condition::READY));

@@ -17,7 +17,7 @@ use bizra_simplex::Protocol;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
 
-use super::{estate, owners};
+use super::{owners, retained};
 use crate::{
     api::{BizraNode, Code, GenesisAccountSpec, LedgerParametersSpec, Network},
     domain::{
@@ -116,6 +116,7 @@ pub(super) fn chain_of(network: &Network, config_map: &ConfigMap) -> Result<(Gen
     let genesis = parse(file).map_err(|error| {
         Reason::new(Code::InvalidGenesis, format!("the genesis in ConfigMap {name} is invalid: {error}; restore it"))
     })?;
+
     let other = |what: String| {
         Reason::new(
             Code::DataFromAnotherChain,
@@ -131,11 +132,13 @@ pub(super) fn chain_of(network: &Network, config_map: &ConfigMap) -> Result<(Gen
     if let Some(declared) = network.spec.genesis_hash.as_ref().filter(|declared| **declared != hash) {
         return Err(other(format!("its hash is {hash}, but spec.genesisHash is {declared}")));
     }
+
     let wanted = &network.spec.genesis;
     if wanted.external {
         // `kubectl bizra join` has compared it with this member's contribution.
         return Ok((genesis, hash));
     }
+
     let theirs: BTreeSet<_> = genesis.accounts.iter().map(|account| (&account.address, &account.balance)).collect();
     let accounts = accounts_of(network)?;
     let ours: BTreeSet<_> = accounts.iter().map(|account| (&account.address, &account.balance)).collect();
@@ -145,6 +148,7 @@ pub(super) fn chain_of(network: &Network, config_map: &ConfigMap) -> Result<(Gen
     if !ours.is_subset(&theirs) || spare.count() != owners::spare_accounts(&genesis, wanted) {
         return Err(other("its accounts differ from spec.genesis".to_owned()));
     }
+
     let is_ours = |(ordinal, validator): (i32, &GenesisValidator)| {
         validator.name == names::validator(&network.name_any(), ordinal)
     };
@@ -171,7 +175,7 @@ pub fn assess(
     now_milliseconds: u64,
 ) -> Ceremony {
     let chain_id = &network.spec.chain_id;
-    if let Some(reason) = claims.iter().find_map(|claim| estate::chain_mismatch(claim, chain_id)) {
+    if let Some(reason) = claims.iter().find_map(|claim| retained::chain_mismatch(claim, chain_id)) {
         return Ceremony::Stalled(reason);
     }
     let readings: Vec<(String, KeyReading)> =
@@ -289,11 +293,13 @@ fn compose(
         }
     }
     let Some(seed) = seed.filter(|_| missing.is_empty()) else { return Ceremony::Waiting(missing) };
+
     let parameters = network.spec.genesis.parameters.as_ref();
     let parameters = parameters.map_or_else(Parameters::recommended, LedgerParametersSpec::of_genesis);
     let parameters = Parameters { protocol_version, ..parameters };
     // Older nodes cannot read a genesis with a policy. The owners vote for it after the upgrade.
     let policy = if protocol_version >= POLICY_PROTOCOL_VERSION { network.spec.policy() } else { Policy::default() };
+
     let validator = |(name, report): (String, KeyReport)| GenesisValidator {
         name,
         public_key: report.public_key,
@@ -308,6 +314,7 @@ fn compose(
         Ok(accounts) => accounts,
         Err(reason) => return Ceremony::Stalled(reason),
     };
+
     let genesis = Genesis {
         version: 1,
         chain_id: network.spec.chain_id.clone(),

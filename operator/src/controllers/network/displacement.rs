@@ -31,25 +31,31 @@ pub(super) fn remedy(census: &Census, observed: &Observed) -> Option<(Write, Rea
     if census.may_have_quorum() {
         return None;
     }
-    let is_joining = |pod: &&Pod| {
-        let name = pod.name_any();
-        pod.metadata.deletion_timestamp.is_none()
-            && pod::label(&pod.metadata, labels::COMPONENT) == Some(Component::Validator.label())
-            && named(&observed.nodes, &name).is_some_and(quorum::is_full_node)
-            && census.powers().all(|(voter, _)| voter != name)
-    };
+
     census.powers().find_map(|(validator, _)| {
         let (host, since) = hosts::awaited(named(&observed.pods, validator)?, &observed.claims)
             .filter(|(_, since)| observed.now.duration_since(*since) >= SCHEDULER_BACKOFF)?;
+
         // If the recreated pod gets the host again, it was not the cause, and it is not deleted again.
         let came_first = |pod: &Pod| pod.creation_timestamp().is_some_and(|created| created.0 <= since);
-        let occupant = observed.pods.iter().filter(is_joining).find(|pod| hosts::host(pod) == host && came_first(pod))?;
+        let mut joining = observed.pods.iter().filter(|pod| is_joining(pod, census, observed));
+        let occupant = joining.find(|pod| hosts::host(pod) == host && came_first(pod))?;
+
         let message = format!(
             "deleted pod {}, which has no voting power, from host {host}: validator {validator} has its volume there, and the quorum needs it",
             occupant.name_any()
         );
         Some((Write::delete(occupant), Reason::new(Code::PodReplaced, message)))
     })
+}
+
+/// True if the pod belongs to a future validator, which has no voting power yet.
+fn is_joining(pod: &Pod, census: &Census, observed: &Observed) -> bool {
+    let name = pod.name_any();
+    pod.metadata.deletion_timestamp.is_none()
+        && pod::label(&pod.metadata, labels::COMPONENT) == Some(Component::Validator.label())
+        && named(&observed.nodes, &name).is_some_and(quorum::is_full_node)
+        && census.powers().all(|(voter, _)| voter != name)
 }
 
 #[cfg(test)]

@@ -34,6 +34,7 @@ pub(super) fn min_available(network: &Network, observed: &Observed, ceremony: &C
     let selected = selected(network, observed, own);
     let node = |name: &str| named(&observed.nodes, name);
     let has_chain = matches!(ceremony, Ceremony::Done { .. });
+
     if let Some(proven) = observed.proven.as_ref().filter(|_| has_chain && !planted::is(Bug::PowerlessCounted)) {
         let mut counted = BTreeSet::new();
         let power = |name: &String| {
@@ -44,6 +45,7 @@ pub(super) fn min_available(network: &Network, observed: &Observed, ceremony: &C
         let remote = super::peering::remote(network, observed).map_or(0, |remote| remote.connected_power());
         return min_available_beside(&powers, proven.total().into(), remote);
     }
+
     let mut powers: Vec<u64> = selected.iter().map(|name| ceremony::power(ceremony, name, node(name))).collect();
     if planted::is(Bug::PowerlessCounted) {
         powers.retain(|power| *power > 0);
@@ -64,6 +66,7 @@ fn selected(network: &Network, observed: &Observed, own: &[String]) -> BTreeSet<
                 && pod::label(&pod.metadata, labels::COMPONENT) == Some(Component::Validator.label())
         })
     };
+
     let mut selected: BTreeSet<String> = own.iter().cloned().collect();
     for node in observed.nodes.iter().filter(|node| node.spec.network_ref.name == network.name_any()) {
         let validates = quorum::has_power(node) || pod::annotation(&node.metadata, labels::REPLACES).is_some();

@@ -124,8 +124,8 @@ impl View<'_> {
             return None;
         }
         let message = find(conditions, condition::READY).map_or("no status yet", |ready| ready.message.as_str());
-        let (code, what) =
-            if is_leaving { (Code::ScalingDown, "is leaving") } else { (Code::ScalingUp, "is not active yet") };
+        let code = if is_leaving { Code::ScalingDown } else { Code::ScalingUp };
+        let what = if is_leaving { "is leaving" } else { "is not active yet" };
         Some(Reason::new(code, format!("Validator {name} {what}: {message}")))
     }
 
@@ -134,6 +134,26 @@ impl View<'_> {
         let deleted = self.validator(name).filter(|validator| validator.metadata.deletion_timestamp.is_some());
         let ready = deleted.and_then(|validator| find(&validator.status.as_ref()?.conditions, condition::READY));
         ready.is_some_and(|ready| ready.reason == Code::Unbonding.as_str()) && self.power(name) == 0
+    }
+
+    /// True if the Validator exists and is being deleted.
+    fn is_leaving(&self, name: &str) -> bool {
+        self.validator(name).is_some_and(|validator| validator.metadata.deletion_timestamp.is_some())
+    }
+
+    /// True if the node exists, but its validator has no power and is not ready.
+    fn is_joining(&self, name: &str) -> bool {
+        self.has_node(name) && self.power(name) == 0 && self.not_ready(name).is_some()
+    }
+
+    fn may_leave(&self, name: &str, census: &Census) -> Verdict {
+        // The quorum does not depend on a validator that has not joined yet.
+        if self.power(name) == 0 {
+            return Verdict::Safe;
+        }
+        let node = self.validator(name).map_or(name, replacement::present);
+        let stopped = self.network.status.as_ref().and_then(|status| Some(status.permit.as_ref()?.node.as_str()));
+        census.may_leave_during_restart(node, stopped)
     }
 
     fn of_chain(&self, wanted: Vec<String>, in_genesis: &dyn Fn(&str) -> bool, census: &Census) -> Membership {
@@ -150,23 +170,16 @@ impl View<'_> {
         // Unbonding can take months, so neither the next change nor readiness waits for it.
         let remaining: Vec<_> = surplus.iter().filter(|name| !self.only_unbonds(name)).cloned().collect();
         let mut others = nodes.iter().chain(&remaining).filter(|name| self.validator(name).is_some());
-        let leaving = others
-            .clone()
-            .find(|name| self.validator(name).is_some_and(|validator| validator.metadata.deletion_timestamp.is_some()));
+        let leaving = others.clone().find(|name| self.is_leaving(name));
         let next_to_leave = remaining.iter().rev().find(|name| self.validator(name).is_some());
-        let joins = |name: &&String| self.has_node(name) && self.power(name) == 0 && self.not_ready(name).is_some();
-        let joining = nodes.iter().find(joins);
+        let joining = nodes.iter().find(|name| self.is_joining(name));
         let terminating = leaving.and_then(|name| self.validator(name));
-        let in_progress = leaving.or(joining);
-        if let Some(name) = in_progress {
+
+        // One change at a time: the one in progress, or else a removal, or else an addition.
+        if let Some(name) = leaving.or(joining) {
             membership.waiting = self.not_ready(name);
         } else if let Some(name) = next_to_leave {
-            // The quorum does not depend on a validator that has not joined yet.
-            let node = self.validator(name).map_or(name.as_str(), replacement::present);
-            let stopped = self.network.status.as_ref().and_then(|status| Some(status.permit.as_ref()?.node.as_str()));
-            let verdict =
-                if self.power(name) == 0 { Verdict::Safe } else { census.may_leave_during_restart(node, stopped) };
-            match verdict {
+            match self.may_leave(name, census) {
                 Verdict::Safe => {
                     membership.leaves = Some(name.clone());
                     membership.waiting = Some(Reason::new(Code::ScalingDown, format!("removing Validator {name}")));

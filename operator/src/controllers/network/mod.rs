@@ -9,7 +9,6 @@ pub mod canary;
 pub mod ceremony;
 mod displacement;
 mod disruptions;
-mod estate;
 pub mod membership;
 pub mod observe;
 pub mod owners;
@@ -20,6 +19,7 @@ mod policy;
 mod projections;
 pub mod report;
 mod restarts;
+mod retained;
 pub mod roll;
 mod stalls;
 mod sweep;
@@ -31,8 +31,8 @@ use bizra_proto::ceremony::{Genesis, decode_hex};
 use bizra_simplex::types::Digest;
 use ceremony::Ceremony;
 pub use ceremony::{genesis_of, parse as parse_genesis, validator_names};
-pub use estate::chain_mismatch;
 use kube::{Resource as _, ResourceExt as _};
+pub use retained::chain_mismatch;
 pub use sweep::sweep_authorities;
 
 use super::{Action, Context, ReconcileError, Source};
@@ -63,6 +63,7 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
         context.forget(&uid);
         return Ok(Action::await_change());
     };
+
     if !context.manages(Some(&network)) {
         // An operator that has the network's CA Secrets has been handed the network. The previous one may still run
         // and have them too, so it must not take the network back.
@@ -74,6 +75,7 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
         return Ok(Action::requeue(REQUEUE_UNMANAGED));
     }
     context.set_managed(&uid);
+
     // This must precede the first poll of any node.
     if let Some((genesis, hash)) = own_genesis(&network, &observed, &plan)
         && let Some(digest) = decode_hex(&hash)
@@ -85,31 +87,47 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
     if let Some(trust) = plan.authorities.trust() {
         context.probes.trust(&uid, trust);
     }
+
     let outcome = act::act(&context, &network, &observed, &plan).await;
     if network.metadata.deletion_timestamp.is_some() {
         outcome?;
         // A write can lose a race against a node's status update, which does not trigger another reconcile.
         return Ok(if plan.steps.is_empty() { Action::await_change() } else { Action::requeue(REQUEUE_IN_PROGRESS) });
     }
+
     let ready = report::report(&context, &network, &observed, &plan, outcome.as_ref()).await?;
     outcome?;
     context.succeeded(&uid);
-    let replaces = plan.authorities.trusted.len() > 1;
+
+    Ok(Action::requeue(requeue_delay(&context, &network, &observed, &plan, ready)))
+}
+
+/// The time until the next reconcile, if no watch event causes one earlier.
+fn requeue_delay(
+    context: &Context,
+    network: &Network,
+    observed: &observe::Observed,
+    plan: &plan::Plan,
+    is_ready: bool,
+) -> Duration {
+    let is_rotating = plan.authorities.trusted.len() > 1;
+    let has_permit = plan.roll.as_ref().is_some_and(|roll| roll.permit.is_some());
     let is_blocked = plan.roll.as_ref().is_some_and(|roll| matches!(roll.progress, roll::Progress::Waiting(_)));
     // The chain does not notify the operator when a vote takes effect.
-    let in_force = policy::in_force(&observed);
-    let is_voting = in_force.is_some_and(|in_force| in_force.needs_votes(&network.spec));
-    let wait = if replaces || plan.roll.as_ref().is_some_and(|roll| roll.permit.is_some()) {
+    let is_voting = policy::in_force(observed).is_some_and(|in_force| in_force.needs_votes(&network.spec));
+
+    let delay = if is_rotating || has_permit {
         REQUEUE_IN_PROGRESS
-    } else if ready && !is_blocked && !is_voting && !projections::are_late(&network, &observed) {
+    } else if is_ready && !is_blocked && !is_voting && !projections::are_late(network, observed) {
         context.settings.status_interval
     } else {
         REQUEUE_NOT_READY.min(context.settings.status_interval)
     };
-    let wait = super::context::jittered(wait, &uid);
+    let delay = super::context::jittered(delay, &network.uid().unwrap_or_default());
+
     let now = u64::try_from(observed.now.as_second()).unwrap_or(0);
-    let due = plan.authorities.due_at.and_then(|due| due.checked_sub(now)).map(Duration::from_secs);
-    Ok(Action::requeue(due.map_or(wait, |due| wait.min(due))))
+    let until_renewal = plan.authorities.due_at.and_then(|due| due.checked_sub(now)).map(Duration::from_secs);
+    until_renewal.map_or(delay, |until_renewal| delay.min(until_renewal))
 }
 
 /// Records this operator in the status before it writes anything else for the network. The write carries the resource

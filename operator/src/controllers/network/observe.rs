@@ -135,61 +135,31 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
     let name = network.name_any();
 
     // Cached reads are safe: every BizraNode write follows a live read, and Validators are only ever created.
-    let (place, own) = ((namespace.as_str(), name.as_str()), wanted_names(network));
+    let place = (namespace.as_str(), name.as_str());
+    let own = wanted_names(network);
     let nodes: Vec<BizraNode> = reading::of_network_or_named(context, source, place, &own, "the BizraNodes").await?;
     let validators: Vec<Validator> =
         reading::of_network_or_named(context, source, place, &own, "the Validators").await?;
 
     // Read PVCs first, so that they are no newer than the pods that refer to them.
     let claims = reading::of_network(context, source, &namespace, &name, "the PVCs").await?;
-    let reported = |name: &str, uid: &str| context.probes.latest(&(namespace.clone(), name.to_owned()), uid);
-    let (mut bystanders, mut statuses) = (BTreeMap::new(), BTreeMap::new());
-    if source == Source::Cache {
-        // These two only determine which pods can be skipped. The copies that the plan uses are read after the pods.
-        let cached_map = |name: String| context.caches.config_maps.last_watched(&(namespace.clone(), name));
-        let (genesis, certificates) = (cached_map(names::genesis(&name)), cached_map(names::certificates(&name)));
-        let essential_nodes = essential_nodes(network, genesis.as_deref(), &validators);
-        let has_certificate = |node: &str| {
-            let data = certificates.as_ref().and_then(|certificates| certificates.data.as_ref());
-            data.is_some_and(|data| data.contains_key(&config_map::certificate_key(node)))
-        };
-        bystanders = reading::pod_summaries(context, &namespace, &name).await?;
-        bystanders.retain(|name, summary| {
-            let Some(node) = named(&nodes, name) else { return false };
-            let is_needed = essential_nodes.contains(name) || node.spec.template.backup.is_some();
-            if is_needed || !has_certificate(name) || canary::is_canary(network, node) {
-                return false;
-            }
-            let reported = reported(name, &summary.uid);
-            let is_bystander = quorum::is_bystander(node, summary, &reported);
-            if is_bystander {
-                statuses.insert(name.clone(), reported);
-            }
-            is_bystander
-        });
-    }
-    let is_read = |name: &str| !bystanders.contains_key(name);
-    let pods: Vec<Pod> = reading::some_of_network(context, source, (&namespace, &name), "the pods", is_read).await?;
-    statuses.extend(pods.iter().map(|pod| (pod.name_any(), reported(&pod.name_any(), &pod.uid().unwrap_or_default()))));
+    let Pods { read: pods, bystanders, statuses } = read_pods(context, source, network, &nodes, &validators).await?;
+
     let (authorities, unreadable_authority) = authorities(context, source, network).await?;
-    let one = (context, source, namespace.as_str());
-    let genesis = single(one, &names::genesis(&name), "the genesis").await?;
-    let has_clients_policy = is_isolated(network) && network.spec.service.backends == ServiceBackends::FullNodes;
+    let reader = Reader { context, source, namespace: &namespace };
+    let genesis = reader.one(&names::genesis(&name), "the genesis").await?;
+
     // Gateways and projections hold no irreplaceable data, so cached reads suffice.
-    let cached = (context, Source::Cache, namespace.as_str());
+    let cached = Reader { source: Source::Cache, ..reader };
     let projections = projections(cached, network).await;
     // Only a network's first nodes can be affected by what a previous network left on their hosts.
     let is_bare = genesis.is_none() && !nodes.iter().any(|node| ownership(&node.metadata, network) == Ownership::Ours);
     let projection_pods = match &projections {
-        Ok(parts) if is_bare || parts.deployments.iter().any(|live| available(live) == 0) => {
-            let selector: Vec<String> =
-                projection::selector(&name).into_iter().map(|(key, value)| format!("{key}={value}")).collect();
-            let pods = reading::list(&context.client, &namespace, &selector.join(","), "the projections' pods").await;
-            // For a running network these pods only add detail to a condition, so a read error can be ignored.
-            if is_bare { pods? } else { pods.unwrap_or_default() }
-        }
-        _ => Vec::new(),
+        Ok(parts) => projection_pods(context, network, parts, is_bare).await?,
+        Err(_) => Vec::new(),
     };
+
+    let has_clients_policy = is_isolated(network) && network.spec.service.backends == ServiceBackends::FullNodes;
     let needs_owners = genesis.is_none() || network.metadata.deletion_timestamp.is_some();
     Ok(Observed {
         backup: super::backup::observe(context, network, &nodes, genesis.as_ref()).await?,
@@ -207,12 +177,14 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
         claims,
         genesis,
         owners: if needs_owners { owners::read(context, network).await? } else { None },
-        certificates: single(one, &names::certificates(&name), "the certificates").await?,
-        nodes_service: single(one, &names::nodes_service(&name), "the Services").await?,
-        api_service: single(one, &names::api_service(&name), "the Services").await?,
-        budget: single(one, &names::disruption_budget(&name), "the disruption budget").await?,
-        policy: wanted(one, &names::network_policy(&name), "the network policy", is_isolated(network)).await?,
-        clients_policy: wanted(one, &names::clients_policy(&name), "the network policy", has_clients_policy).await?,
+        certificates: reader.one(&names::certificates(&name), "the certificates").await?,
+        nodes_service: reader.one(&names::nodes_service(&name), "the Services").await?,
+        api_service: reader.one(&names::api_service(&name), "the Services").await?,
+        budget: reader.one(&names::disruption_budget(&name), "the disruption budget").await?,
+        policy: reader.optional(&names::network_policy(&name), "the network policy", is_isolated(network)).await?,
+        clients_policy: reader
+            .optional(&names::clients_policy(&name), "the network policy", has_clients_policy)
+            .await?,
         gateway: gateway(cached, network).await.map_err(|error| error.to_string()),
         projections: projections.map_err(|error| error.to_string()),
         gateway_pods: gateway_pods(context, network).await,
@@ -221,6 +193,95 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
         authorities,
         unreadable_authority,
     })
+}
+
+/// The network's pods and their nodes' latest statuses. The fields are those of [`Observed`].
+#[derive(Default)]
+struct Pods {
+    read: Vec<Pod>,
+    bystanders: BTreeMap<String, PodSummary>,
+    statuses: BTreeMap<String, ReportedStatus>,
+}
+
+async fn read_pods(
+    context: &Context,
+    source: Source,
+    network: &Network,
+    nodes: &[BizraNode],
+    validators: &[Validator],
+) -> Result<Pods, ReconcileError> {
+    let namespace = network.namespace().unwrap_or_default();
+    let name = network.name_any();
+    let Pods { bystanders, mut statuses, .. } = match source {
+        Source::Cache => find_bystanders(context, network, nodes, validators).await?,
+        Source::Live => Pods::default(),
+    };
+
+    let is_read = |name: &str| !bystanders.contains_key(name);
+    let read: Vec<Pod> = reading::some_of_network(context, source, (&namespace, &name), "the pods", is_read).await?;
+    for pod in &read {
+        let reported = context.probes.latest(&(namespace.clone(), pod.name_any()), &pod.uid().unwrap_or_default());
+        statuses.insert(pod.name_any(), reported);
+    }
+    Ok(Pods { read, bystanders, statuses })
+}
+
+/// Finds the pods that need not be read in full.
+async fn find_bystanders(
+    context: &Context,
+    network: &Network,
+    nodes: &[BizraNode],
+    validators: &[Validator],
+) -> Result<Pods, ReconcileError> {
+    let namespace = network.namespace().unwrap_or_default();
+    let name = network.name_any();
+
+    // These two only determine which pods can be skipped. The copies that the plan uses are read after the pods.
+    let cached_map = |name: String| context.caches.config_maps.last_watched(&(namespace.clone(), name));
+    let genesis = cached_map(names::genesis(&name));
+    let certificates = cached_map(names::certificates(&name));
+    let essential_nodes = essential_nodes(network, genesis.as_deref(), validators);
+    let certificates = certificates.as_ref().and_then(|certificates| certificates.data.as_ref());
+    let has_certificate =
+        |node: &str| certificates.is_some_and(|data| data.contains_key(&config_map::certificate_key(node)));
+
+    let mut summaries = reading::pod_summaries(context, &namespace, &name).await?;
+    let mut statuses = BTreeMap::new();
+    summaries.retain(|name, summary| {
+        let Some(node) = named(nodes, name) else { return false };
+        let is_needed = essential_nodes.contains(name) || node.spec.template.backup.is_some();
+        if is_needed || !has_certificate(name) || canary::is_canary(network, node) {
+            return false;
+        }
+
+        let reported = context.probes.latest(&(namespace.clone(), name.clone()), &summary.uid);
+        let is_bystander = quorum::is_bystander(node, summary, &reported);
+        if is_bystander {
+            statuses.insert(name.clone(), reported);
+        }
+        is_bystander
+    });
+    Ok(Pods { read: Vec::new(), bystanders: summaries, statuses })
+}
+
+/// Reads the projections' pods if a projection is unavailable, or if the network has neither a genesis nor a node.
+async fn projection_pods(
+    context: &Context,
+    network: &Network,
+    parts: &projection::Parts,
+    is_bare: bool,
+) -> Result<Vec<Pod>, ReconcileError> {
+    let is_unavailable = parts.deployments.iter().any(|live| available(live) == 0);
+    if !is_bare && !is_unavailable {
+        return Ok(Vec::new());
+    }
+
+    let selector: Vec<String> =
+        projection::selector(&network.name_any()).into_iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let namespace = network.namespace().unwrap_or_default();
+    let pods = reading::list(&context.client, &namespace, &selector.join(","), "the projections' pods").await;
+    // For a running network these pods only add detail to a condition, so a read error can be ignored.
+    if is_bare { pods } else { Ok(pods.unwrap_or_default()) }
 }
 
 /// These pods only add detail to a condition, so a read error is ignored.
@@ -258,10 +319,14 @@ async fn authorities(
     {
         return Ok((vec![sole], None));
     }
+
     context.cache_sole_authority(network, None);
-    let (own, selector) = (&context.settings.operator_namespace, format!("{}={uid}", labels::NETWORK_UID));
+    let own = &context.settings.operator_namespace;
+    let selector = format!("{}={uid}", labels::NETWORK_UID);
     let secrets: Vec<Secret> = reading::list(&context.client, own, &selector, "the certificate authorities").await?;
-    let (mut authorities, mut unreadable) = (Vec::new(), None);
+
+    let mut authorities = Vec::new();
+    let mut unreadable = None;
     for secret in secrets {
         let name = secret.name_any();
         match StoredAuthority::read(secret) {
@@ -273,7 +338,10 @@ async fn authorities(
             }
         }
     }
-    if let ([sole], None) = (authorities.as_slice(), &unreadable) {
+
+    if let [sole] = authorities.as_slice()
+        && unreadable.is_none()
+    {
         context.cache_sole_authority(network, Some(sole.clone()));
     }
     Ok((authorities, unreadable))
@@ -284,53 +352,86 @@ pub(super) fn is_isolated(network: &Network) -> bool {
     network.spec.network_policy.mode == NetworkPolicyMode::DefaultDeny
 }
 
-/// Reads an optional object. A cache miss is confirmed with a live read only if the object should exist.
-async fn wanted<K: caches::CachedKind>(
-    (context, source, namespace): (&Context, Source, &str),
-    name: &str,
-    what: &'static str,
-    is_wanted: bool,
-) -> Result<Option<K>, ReconcileError> {
-    if is_wanted {
-        return reading::one(context, source, namespace, name, what).await;
-    }
-    reading::if_watched(context, source, namespace, name, what).await
+/// Reads objects of one namespace from one source.
+#[derive(Clone, Copy)]
+struct Reader<'a> {
+    context: &'a Context,
+    source: Source,
+    namespace: &'a str,
 }
 
-async fn gateway(one: (&Context, Source, &str), network: &Network) -> Result<gateway::Parts, ReconcileError> {
+impl Reader<'_> {
+    async fn one<K: caches::CachedKind>(self, name: &str, what: &'static str) -> Result<Option<K>, ReconcileError> {
+        reading::one(self.context, self.source, self.namespace, name, what).await
+    }
+
+    /// Reads an optional object. A cache miss is confirmed with a live read only if the object should exist.
+    async fn optional<K: caches::CachedKind>(
+        self,
+        name: &str,
+        what: &'static str,
+        is_wanted: bool,
+    ) -> Result<Option<K>, ReconcileError> {
+        if is_wanted {
+            return self.one(name, what).await;
+        }
+        reading::if_watched(self.context, self.source, self.namespace, name, what).await
+    }
+
+    /// Reads optional objects of the gateway or the projections.
+    async fn several<K: caches::CachedKind>(
+        self,
+        names: &[&String],
+        is_wanted: bool,
+    ) -> Result<Vec<K>, ReconcileError> {
+        let mut found = Vec::new();
+        for name in names {
+            found.extend(self.optional(name, "gateway and projections", is_wanted).await?);
+        }
+        Ok(found)
+    }
+}
+
+async fn gateway(reader: Reader<'_>, network: &Network) -> Result<gateway::Parts, ReconcileError> {
     let name = network.name_any();
-    let (envoy, spec) = (names::gateway(&name), network.spec.gateway.as_ref());
+    let envoy = names::gateway(&name);
+    let spec = network.spec.gateway.as_ref();
     let mut parts = gateway::Parts {
-        config_maps: several(one, &[&envoy], spec.is_some()).await?,
-        budgets: several(one, &[&envoy], spec.is_some()).await?,
-        autoscalers: several(one, &[&envoy], spec.is_some_and(gateway::is_autoscaled)).await?,
+        config_maps: reader.several(&[&envoy], spec.is_some()).await?,
+        budgets: reader.several(&[&envoy], spec.is_some()).await?,
+        autoscalers: reader.several(&[&envoy], spec.is_some_and(gateway::is_autoscaled)).await?,
         ..gateway::Parts::default()
     };
+
     for role in Role::ALL {
         let is_wanted = spec.is_some_and(|spec| gateway::roles(spec).contains(&role));
         let own = role.name(&name);
         let service = if role == Role::Gateway { names::backends_service(&name) } else { own.clone() };
-        parts.services.extend(several::<Service>(one, &[&service], is_wanted).await?);
-        parts.policies.extend(several::<NetworkPolicy>(one, &[&own], is_wanted && is_isolated(network)).await?);
-        parts.deployments.extend(several::<Deployment>(one, &[&own], is_wanted).await?);
+        parts.services.extend(reader.several::<Service>(&[&service], is_wanted).await?);
+        parts.policies.extend(reader.several::<NetworkPolicy>(&[&own], is_wanted && is_isolated(network)).await?);
+        parts.deployments.extend(reader.several::<Deployment>(&[&own], is_wanted).await?);
     }
     Ok(parts)
 }
 
-async fn projections(one: (&Context, Source, &str), network: &Network) -> Result<projection::Parts, ReconcileError> {
-    let (context, source, namespace) = one;
+async fn projections(reader: Reader<'_>, network: &Network) -> Result<projection::Parts, ReconcileError> {
+    let Reader { context, source, namespace } = reader;
     let name = network.name_any();
     let wanted = network.spec.projections.iter().map(|projection| names::projection(&name, &projection.name));
     let wanted: Vec<String> = wanted.collect();
+
     // Projections that were removed from the spec are found by name.
-    let is_left = |other: &str| names::is_projection(&name, other) && !wanted.iter().any(|wanted| wanted == other);
+    let is_removed = |other: &str| names::is_projection(&name, other) && !wanted.iter().any(|wanted| wanted == other);
     let mut deployments: Vec<Deployment> =
-        reading::some_of_network(context, source, (namespace, &name), "the projections", is_left).await?;
-    deployments.extend(several(one, &wanted.iter().collect::<Vec<_>>(), true).await?);
-    let (nodes, history, policy) = (names::full_nodes(&name), names::history(&name), names::projections(&name));
+        reading::some_of_network(context, source, (namespace, &name), "the projections", is_removed).await?;
+    deployments.extend(reader.several(&wanted.iter().collect::<Vec<_>>(), true).await?);
+
+    let nodes = names::full_nodes(&name);
+    let history = names::history(&name);
+    let policy = names::projections(&name);
     Ok(projection::Parts {
-        services: several(one, &[&nodes, &history], !wanted.is_empty()).await?,
-        policies: several(one, &[&nodes, &policy], !wanted.is_empty() && is_isolated(network)).await?,
+        services: reader.several(&[&nodes, &history], !wanted.is_empty()).await?,
+        policies: reader.several(&[&nodes, &policy], !wanted.is_empty() && is_isolated(network)).await?,
         deployments,
     })
 }
@@ -338,24 +439,4 @@ async fn projections(one: (&Context, Source, &str), network: &Network) -> Result
 /// How many pods of a Deployment are ready.
 pub(super) fn available(deployment: &Deployment) -> i32 {
     deployment.status.as_ref().and_then(|status| status.available_replicas).unwrap_or(0)
-}
-
-async fn several<K: caches::CachedKind>(
-    one: (&Context, Source, &str),
-    names: &[&String],
-    is_wanted: bool,
-) -> Result<Vec<K>, ReconcileError> {
-    let mut found = Vec::new();
-    for name in names {
-        found.extend(wanted(one, name, "gateway and projections", is_wanted).await?);
-    }
-    Ok(found)
-}
-
-async fn single<K: caches::CachedKind>(
-    (context, source, namespace): (&Context, Source, &str),
-    name: &str,
-    what: &'static str,
-) -> Result<Option<K>, ReconcileError> {
-    reading::one(context, source, namespace, name, what).await
 }

@@ -38,7 +38,8 @@ pub async fn read(context: &Context, network: &Network) -> Result<Option<Secret>
 /// Reads the seed from a Secret, or explains why it is invalid.
 pub fn seed(secret: &Secret) -> Result<OwnerSeed, Reason> {
     OwnerSeed::read(secret).map_err(|error| {
-        let (namespace, name) = (secret.namespace().unwrap_or_default(), secret.name_any());
+        let namespace = secret.namespace().unwrap_or_default();
+        let name = secret.name_any();
         let message = format!("Secret {namespace}/{name} is invalid: {error}; restore it from a backup");
         Reason::new(Code::OwnersUnreadable, message)
     })
@@ -51,7 +52,8 @@ pub fn name_of(network: &Network) -> String {
 
 /// Builds the write for a new seed. The Secret is created, never replaced, so the first of two concurrent writes wins.
 pub(in crate::controllers) fn create(network: &Network, operator_namespace: &str) -> Result<Write, ReconcileError> {
-    let (namespace, name) = (network.namespace().unwrap_or_default(), network.name_any());
+    let namespace = network.namespace().unwrap_or_default();
+    let name = network.name_any();
     let seed = OwnerSeed::generate().map_err(|error| ReconcileError::Build(error.to_string()))?;
     let secret = resources::owners::secret((&namespace, &name), &network.spec.chain_id, operator_namespace, &seed);
     Ok(Write::Create(Manifest::of(&secret)?))
@@ -70,7 +72,9 @@ pub(in crate::controllers) fn endow(
         validator.owner = Some(seed.owner(&validator.name).address().to_string());
         validator.stake = Some(stake.to_string());
     }
-    let (first_spare, fees) = (network.spec.validators, policy.minimum_fee.saturating_mul(FEES_FUNDED));
+
+    let first_spare = network.spec.validators;
+    let fees = policy.minimum_fee.saturating_mul(FEES_FUNDED);
     let account = |ordinal| {
         let balance = if ordinal < first_spare { fees } else { fees.saturating_add(stake) };
         let owner = seed.owner(&names::validator(&network.name_any(), ordinal));

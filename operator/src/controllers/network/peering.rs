@@ -19,6 +19,8 @@ use crate::{
 /// Maximum length of each list in the status.
 const ENTRIES_MAX: usize = 128;
 const MESSAGE_MAX_BYTES: usize = 512;
+/// The length of a DNS label.
+const NAME_MAX_BYTES: usize = 63;
 
 fn nodes<'a>(network: &Network, observed: &'a Observed) -> Vec<&'a BizraNode> {
     observed.nodes.iter().filter(|node| node.spec.network_ref.name == network.name_any()).collect()
@@ -33,34 +35,40 @@ fn checksummed(address: &str) -> String {
     address.parse::<Address>().map(|address| address.to_bech32m()).unwrap_or_default()
 }
 
+fn remote_node(node: &v1::PeeringNode) -> RemoteNodeStatus {
+    RemoteNodeStatus {
+        name: shorten(&node.node_name, NAME_MAX_BYTES),
+        owner: checksummed(&node.owner),
+        power: node.power.to_string(),
+        state: node.availability().name().to_owned(),
+        message: shorten(if node.error.is_empty() { &node.warning } else { &node.error }, MESSAGE_MAX_BYTES),
+    }
+}
+
 pub(super) fn status(
     network: &Network,
     observed: &Observed,
     ceremony: &Ceremony,
-    (remote, local_power): (&RemoteView, u128),
+    remote: &RemoteView,
+    local_power: u128,
 ) -> PeeringStatus {
     let nodes = nodes(network, observed);
     let mut addresses: Vec<_> = nodes.iter().filter_map(|node| node.status.as_ref()?.peering_address.clone()).collect();
     // A replacement follows the node whose address it shares.
     addresses.dedup();
+
     let member_file = if let Ceremony::Export(file) = ceremony { Some(file) } else { None };
     let offered = member_file.iter().flat_map(|file| &file.genesis.validators).filter_map(|one| one.owner.as_ref());
     let validators =
         observed.validators.iter().filter(|validator| validator.spec.network_ref.name == network.name_any());
     let owners = offered.chain(validators.filter_map(|validator| validator.status.as_ref()?.address.as_ref()));
-    let member = |node: &v1::PeeringNode| RemoteNodeStatus {
-        name: shorten(&node.node_name, 63),
-        owner: checksummed(&node.owner),
-        power: node.power.to_string(),
-        state: node.availability().name().to_owned(),
-        message: shorten(if node.error.is_empty() { &node.warning } else { &node.error }, MESSAGE_MAX_BYTES),
-    };
+
     PeeringStatus {
         addresses: addresses.into_iter().take(ENTRIES_MAX).collect(),
         owners: owners.take(ENTRIES_MAX).map(|owner| checksummed(owner)).collect(),
         local_power: local_power.to_string(),
         remote_power_in_sync: remote.available_power().to_string(),
-        members: remote.nodes.iter().take(ENTRIES_MAX).map(member).collect(),
+        members: remote.nodes.iter().take(ENTRIES_MAX).map(remote_node).collect(),
         member_file: member_file.and_then(|file| file.to_json().ok()),
     }
 }
@@ -70,6 +78,7 @@ pub(super) fn status(
 pub(super) fn condition(network: &Network, observed: &Observed, status: &PeeringStatus) -> (ConditionStatus, Reason) {
     let fault = |code, message: String| (ConditionStatus::False, Reason::new(code, message));
     let nodes = nodes(network, observed);
+
     let is_validator = |node: &BizraNode| {
         let name = node.annotations().get(labels::REPLACES).cloned().unwrap_or_else(|| node.name_any());
         !quorum::is_replaced(node) && names::validator_ordinal(&network.name_any(), &name).is_some()
@@ -81,6 +90,7 @@ pub(super) fn condition(network: &Network, observed: &Observed, status: &Peering
             "if the cluster has no load balancers, change spec.peering.type or set spec.peering.advertiseAddress";
         return fault(Code::AddressNotAssigned, format!("the peering Service of {name} has no address yet; {remedy}"));
     }
+
     let reporters = reporters(&nodes, &observed.statuses);
     let mut reports = reporters.iter().filter_map(|(name, status)| Some((name, status.peering.as_ref()?)));
     if let Some((code, message)) = reports.find_map(|(name, report)| diagnose(name, report, status)) {
@@ -107,11 +117,12 @@ pub(super) fn no_reporter() -> Reason {
 fn diagnose(name: &str, report: &v1::PeeringStatus, status: &PeeringStatus) -> Option<(Code, String)> {
     let is_remote = |node: &&v1::PeeringNode| status.members.iter().any(|member| member.name == node.node_name);
     let seen: Vec<Availability> = report.nodes.iter().filter(is_remote).map(v1::PeeringNode::availability).collect();
-    if seen.iter().any(|state| !matches!(state, Availability::Unreachable | Availability::NoInbound))
-        || (seen.is_empty() && report.seed_errors.is_empty())
-    {
+    let is_connected = seen.iter().any(|state| !matches!(state, Availability::Unreachable | Availability::NoInbound));
+    let has_nothing_to_reach = seen.is_empty() && report.seed_errors.is_empty();
+    if is_connected || has_nothing_to_reach {
         return None;
     }
+
     let first_error = report.seed_errors.values().chain(report.nodes.iter().map(|node| &node.error)).next();
     let cause = shorten(first_error.map_or("", String::as_str), MESSAGE_MAX_BYTES);
     Some(if seen.contains(&Availability::NoInbound) {

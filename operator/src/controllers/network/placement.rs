@@ -34,6 +34,7 @@ pub fn concentration(census: &Census, pods: &[Pod]) -> Option<Reason> {
     let zone_of = |pod: &'_ Pod| pod::label(&pod.metadata, pod::ZONE).map(str::to_owned);
     let hosts = with_a_third(census.powers(), census.total(), &by_name, "host", host_of);
     let zones = with_a_third(census.powers(), census.total(), &by_name, "zone", zone_of);
+
     let code = match (hosts.is_empty(), zones.is_empty()) {
         (true, true) => return None,
         (false, _) => Code::HostHoldsThird,
@@ -62,6 +63,7 @@ pub(crate) fn with_a_third<'a>(
         domain.power += power;
         domain.validators.push(name);
     }
+
     domains.retain(|_, domain| Thresholds::of(total).can_halt(domain.power));
     let descriptions = domains.into_iter().map(|(name, mut domain)| {
         domain.validators.sort_unstable();

@@ -14,10 +14,10 @@ use super::{
     authorities::{self, Decision},
     backup,
     ceremony::{Ceremony, assess},
-    displacement, disruptions, estate,
+    displacement, disruptions,
     membership::{self, Membership},
     observe::Observed,
-    owners, peering, placement, projections,
+    owners, peering, placement, projections, retained,
     roll::{self, Progress, Roll},
 };
 use crate::{
@@ -59,6 +59,16 @@ pub enum Step {
     },
 }
 
+impl Step {
+    fn is_irreversible(&self) -> bool {
+        match self {
+            Self::Write(write, _) => write.removes() || write.adopts() || write.target().kind() == "BizraNode",
+            Self::CreateAuthority { .. } | Self::CreateOwners => true,
+            Self::IssueCertificates { .. } => false,
+        }
+    }
+}
+
 /// The next step, and the findings to report in the status.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
@@ -92,19 +102,18 @@ impl Plan {
     /// True if the plan has an irreversible step (a genesis, a node's spec, a change to a permit, an adoption or a
     /// deletion), or would ask a person to intervene.
     pub fn needs_live_reads(&self, network: &Network) -> bool {
-        let is_irreversible = |step: &Step| match step {
-            Step::Write(write, _) => write.removes() || write.adopts() || write.target().kind() == "BizraNode",
-            Step::CreateAuthority { .. } | Step::CreateOwners => true,
-            Step::IssueCertificates { .. } => false,
-        };
         let status = network.status.as_ref();
         let roll = self.roll.as_ref();
+        let changes_permit =
+            roll.and_then(|roll| roll.permit.as_ref()) != status.and_then(|status| status.permit.as_ref());
+        let changes_failure = roll.and_then(|roll| roll.rollout.failed.as_ref())
+            != status.and_then(|status| status.rollout.failed_revision.as_ref());
+
         network.metadata.deletion_timestamp.is_some()
             || matches!(self.ceremony, Ceremony::Compose(_) | Ceremony::Stalled(_))
-            || self.steps.iter().any(is_irreversible)
-            || roll.and_then(|roll| roll.permit.as_ref()) != status.and_then(|status| status.permit.as_ref())
-            || roll.and_then(|roll| roll.rollout.failed.as_ref())
-                != status.and_then(|status| status.rollout.failed_revision.as_ref())
+            || self.steps.iter().any(Step::is_irreversible)
+            || changes_permit
+            || changes_failure
     }
 }
 
@@ -115,11 +124,12 @@ pub fn plan(network: &Network, observed: &Observed, default_image: &ImageSpec) -
     let ceremony = match &seed {
         Err(reason) if observed.genesis.is_none() => Ceremony::Stalled(reason.clone()),
         _ => {
-            let (genesis, seed) = (observed.genesis.as_ref(), seed.as_ref().ok().and_then(Option::as_ref));
-            assess(network, genesis, &observed.pods, &observed.claims, seed, now_milliseconds)
+            let seed = seed.as_ref().ok().and_then(Option::as_ref);
+            assess(network, observed.genesis.as_ref(), &observed.pods, &observed.claims, seed, now_milliseconds)
         }
     };
     let census = census(network, observed, &ceremony);
+
     let mut planner = Planner {
         network,
         observed,
@@ -141,6 +151,7 @@ pub fn plan(network: &Network, observed: &Observed, default_image: &ImageSpec) -
             awaited_policies: Vec::new(),
         },
     };
+
     if network.metadata.deletion_timestamp.is_some() {
         planner.clean_up();
     } else {
@@ -224,6 +235,7 @@ impl Planner<'_> {
         if !self.has_finalizer() {
             return;
         }
+
         let mut kept = None;
         if self.network.spec.deletion_policy == DeletionPolicy::Delete {
             let observed = self.observed;
@@ -235,9 +247,12 @@ impl Planner<'_> {
                     self.write(Write::delete(node), None);
                 }
             }
-            let estate = estate::classify(self.network, observed);
-            estate.deletions.into_iter().for_each(|deletion| self.write(deletion, None));
-            kept = estate.kept;
+
+            let resources = retained::classify(self.network, observed);
+            for deletion in resources.deletions {
+                self.write(deletion, None);
+            }
+            kept = resources.kept;
             if planted::is(Bug::FinalizerKept) && self.plan.steps.is_empty() {
                 return;
             }
@@ -245,23 +260,27 @@ impl Planner<'_> {
         self.set_finalizer(false, kept);
     }
 
+    /// True if the network is stalled and owns nothing yet, which may never change. It creates nothing in that state,
+    /// so it needs no finalizer.
+    fn is_stalled_without_data(&self) -> bool {
+        matches!(self.plan.ceremony, Ceremony::Stalled(_))
+            && retained::classify(self.network, self.observed).deletions.is_empty()
+    }
+
     /// Plans the finalizer and adoptions. Returns false if they, or a stall, keep the chain's objects from changing.
     fn prepare(&mut self) -> bool {
         let wants_finalizer = self.network.spec.deletion_policy == DeletionPolicy::Delete;
-        // A stalled network creates nothing. If it owns nothing yet, which may never change, it needs no finalizer.
-        let is_bare = || {
-            let is_stalled = matches!(self.plan.ceremony, Ceremony::Stalled(_));
-            is_stalled && estate::classify(self.network, self.observed).deletions.is_empty()
-        };
-        if wants_finalizer != self.has_finalizer() && !(wants_finalizer && is_bare()) {
+        if wants_finalizer != self.has_finalizer() && !(wants_finalizer && self.is_stalled_without_data()) {
             self.set_finalizer(wants_finalizer, None);
             // The patch changes the Network, so everything else waits for the next reconcile.
             return false;
         }
+
         if let Ceremony::Stalled(reason) = &self.plan.ceremony {
             self.plan.stalled = Some(reason.clone());
             return false;
         }
+
         let adoptions = adoption::adoptions(self.network, self.observed);
         if !adoptions.is_empty() {
             // Every other decision depends on which objects are ours, so it waits for the next reconcile.
@@ -271,6 +290,7 @@ impl Planner<'_> {
             }
             return false;
         }
+
         if let Some(unreadable) = &self.observed.unreadable_authority {
             self.plan.stalled = Some(Reason::new(Code::AuthorityUnreadable, unreadable.clone()));
             return false;
@@ -288,11 +308,13 @@ impl Planner<'_> {
             }
             return Ok(());
         }
+
         // This is first, so that no other write can delay a protection, and no node is created before its policy.
         self.access()?;
         if self.lacks_policy && self.observed.nodes.is_empty() {
             return Ok(());
         }
+
         if let Some(generation) = self.plan.authorities.create {
             self.plan.steps.push(Step::CreateAuthority { generation });
         }
@@ -300,6 +322,7 @@ impl Planner<'_> {
             self.plan.steps.push(Step::CreateOwners);
         }
         self.budget()?;
+
         if let Some(pod) = projections::with_previous_genesis(self.observed) {
             let message = format!(
                 "waiting for pod {} of the previous Network to terminate, because its kubelet caches the previous genesis",
@@ -308,32 +331,43 @@ impl Planner<'_> {
             self.plan.waiting = Some(Reason::new(Code::FormerTerminating, message));
             return Ok(());
         }
+
         self.nodes(default_image, census)?;
         self.validators()?;
         if let Some((write, event)) = census.and_then(|census| displacement::remedy(census, self.observed)) {
             self.write(write, Some(event));
         }
+
         if self.plan.stalled.is_none() {
             self.ceremony()?;
             self.certificates();
             // Checked last, so that a stopped rollout blocks no other step.
-            if let Some(Roll { progress: Progress::Stalled(reason), .. }) = &self.plan.roll {
-                self.plan.stalled = Some(reason.clone());
-            }
-            if self.plan.stalled.is_none() && self.is_isolated() {
-                let invalid_peer = network_policy::invalid_peer(self.network);
-                self.plan.stalled = invalid_peer.map(|message| Reason::new(Code::InvalidNetworkPolicyPeer, message));
-            }
-            if self.plan.stalled.is_none() {
-                self.plan.stalled = jailings::suspension(self.network, &self.plan.jailings);
-            }
+            self.plan.stalled = self.final_stall();
         } else if matches!(self.plan.ceremony, Ceremony::Done { .. }) {
             // A name conflict must not let the certificates of a running chain expire.
             self.certificates();
         }
+
         self.backup()?;
         self.gateway()?;
         self.projections(default_image)
+    }
+
+    /// The stall to report once the chain's steps are planned, in order of precedence.
+    fn final_stall(&self) -> Option<Reason> {
+        if let Some(Roll { progress: Progress::Stalled(reason), .. }) = &self.plan.roll {
+            return Some(reason.clone());
+        }
+        // Another object may have the name of the certificates.
+        if let Some(conflict) = &self.plan.stalled {
+            return Some(conflict.clone());
+        }
+        if self.is_isolated()
+            && let Some(message) = network_policy::invalid_peer(self.network)
+        {
+            return Some(Reason::new(Code::InvalidNetworkPolicyPeer, message));
+        }
+        jailings::suspension(self.network, &self.plan.jailings)
     }
 
     /// Returns false and records the reason if an object with this name exists and is not ours.
@@ -356,7 +390,8 @@ impl Planner<'_> {
 
     /// Plans the backup node and what it needs, once the chain exists.
     fn backup(&mut self) -> Result<(), ReconcileError> {
-        let (network, Observed { backup: live, nodes, .. }) = (self.network, self.observed);
+        let network = self.network;
+        let Observed { backup: live, nodes, .. } = self.observed;
         if !matches!(self.plan.ceremony, Ceremony::Done { .. }) {
             return Ok(());
         }
@@ -386,8 +421,10 @@ impl Planner<'_> {
         {
             projection::hold_back_image(&mut wanted.deployments, &live.deployments, rollout.good_image());
         }
+
         pull_secrets::inherit_all(&mut wanted.deployments, &observed.default_pull_secrets);
         workload::select_linux_hosts(&mut wanted.deployments, &live.deployments)?;
+
         self.align(&live.services, &wanted.services)?;
         for name in [names::full_nodes(&self.name), names::projections(&self.name)] {
             self.policy(named(&live.policies, &name), named(&wanted.policies, &name).cloned())?;
@@ -401,7 +438,8 @@ impl Planner<'_> {
         K: Resource<DynamicType = ()> + Serialize + DeserializeOwned + Debug,
     {
         for desired in wanted {
-            let (name, kind) = (desired.name_any(), K::kind(&()));
+            let name = desired.name_any();
+            let kind = K::kind(&());
             let live = named(live, &name);
             if self.lacks_policy && live.is_none() && kind == "Deployment" {
                 continue;
@@ -412,6 +450,7 @@ impl Planner<'_> {
                 self.write(write, None);
             }
         }
+
         for left in live.iter().filter(|live| named(wanted, &live.name_any()).is_none()) {
             if ownership(left.meta(), self.network) == Ownership::Ours && left.meta().deletion_timestamp.is_none() {
                 self.write(Write::delete(left), None);
@@ -441,16 +480,18 @@ impl Planner<'_> {
             .or_else(|| node_builder::retained_image(&observed.claims))
             .unwrap_or_else(|| default_image.clone());
         let template = node_builder::in_existing_notation(node_builder::template(self.network, &default_image), ours);
+
         let suspension = jailings::suspension(self.network, &self.plan.jailings);
         let nodes = self.plan.membership.nodes.clone();
         let roll = roll::decide(self.network, observed, census, &nodes, suspension.as_ref(), template)?;
+
         for name in nodes {
             let live = named(&observed.nodes, &name);
-            if !self.may_own(live.map(|live| &live.metadata), "BizraNode", &name)
-                || live.is_some_and(|live| live.metadata.deletion_timestamp.is_some())
-            {
+            let is_terminating = live.is_some_and(|live| live.metadata.deletion_timestamp.is_some());
+            if !self.may_own(live.map(|live| &live.metadata), "BizraNode", &name) || is_terminating {
                 continue;
             }
+
             let desired = node_builder::validator(
                 self.network,
                 &self.name,
@@ -466,6 +507,7 @@ impl Planner<'_> {
             }
         }
         self.plan.roll = Some(roll);
+
         let node_to_delete = self.plan.membership.node_to_delete.as_ref();
         let node_to_delete = node_to_delete.and_then(|node_to_delete| named(&observed.nodes, node_to_delete));
         if let Some(node) = node_to_delete.filter(|node| node.metadata.deletion_timestamp.is_none()) {
@@ -479,7 +521,8 @@ impl Planner<'_> {
     /// Creates and deletes Validators, but never updates them: users edit them to add stake or to choose another node.
     fn validators(&mut self) -> Result<(), ReconcileError> {
         let Ceremony::Done { genesis, .. } = &self.plan.ceremony else { return Ok(()) };
-        let (parameters, observed) = (genesis.parameters, self.observed);
+        let parameters = genesis.parameters;
+        let observed = self.observed;
         let find = |name: &str| named(&observed.validators, name);
         for name in self.plan.membership.validators.clone() {
             let live = find(&name);
@@ -489,6 +532,7 @@ impl Planner<'_> {
                 self.write(Write::Create(Manifest::of(&validator)?), Some(event));
             }
         }
+
         if let Some(validator) = self.plan.membership.leaves.as_deref().and_then(find) {
             let message = format!(
                 "deleting Validator {}: it leaves the validator set and its stake is returned",
@@ -496,6 +540,7 @@ impl Planner<'_> {
             );
             self.write(Write::delete(validator), Some(Reason::new(Code::ValidatorLeaves, message)));
         }
+
         if self.plan.waiting.is_none() {
             self.plan.waiting.clone_from(&self.plan.membership.waiting);
         }
@@ -530,6 +575,7 @@ impl Planner<'_> {
         if planted::is(Bug::CertificatesOnce) && live.is_none() && !matches!(self.plan.ceremony, Ceremony::Compose(_)) {
             return;
         }
+
         let data = live.and_then(|live| live.data.as_ref());
         let now = u64::try_from(self.observed.now.as_second()).unwrap_or(0);
         let lifetime = self.network.spec.certificates.node_lifetime();
@@ -554,6 +600,7 @@ impl Planner<'_> {
                 keep.push(name);
             }
         }
+
         // Drop the certificates of deleted nodes. Otherwise scaling a pool up and down would fill the object.
         let mut certified = data.into_iter().flat_map(BTreeMap::keys).filter_map(|key| key.strip_suffix(".crt"));
         let has_orphan = certified.any(|name| {
@@ -584,7 +631,8 @@ impl Planner<'_> {
         let name = node.name_any();
         let claim = named(&self.observed.claims, &names::claim(&name));
         let pod = named(&self.observed.pods, &name);
-        if let (Some(pod), Some(volume_id)) = (pod, claim.and_then(kube::ResourceExt::uid))
+        if let Some(pod) = pod
+            && let Some(volume_id) = claim.and_then(kube::ResourceExt::uid)
             && let KeyReading::Reported(report) = key_report::read(pod, &volume_id, &self.network.spec.chain_id)
         {
             return Some(report.certificate_request.clone());

@@ -49,6 +49,7 @@ pub(super) fn in_force(observed: &Observed) -> Option<InForce> {
         let capacity = read_capacity(status.capacity.as_ref())?;
         Some((status.power, InForce { policy, capacity, protocol_version: status.protocol_version, total_power }))
     };
+
     let reporters = reporters(&observed.nodes.iter().collect::<Vec<_>>(), &observed.statuses);
     let own = reporters.into_iter().map(|(_, status)| status).filter(|status| status.sync_state() == SyncState::InSync);
     let own: Vec<InForce> = own.filter_map(report).map(|(_, in_force)| in_force).collect();
@@ -56,6 +57,7 @@ pub(super) fn in_force(observed: &Observed) -> Option<InForce> {
         let (weight, total) = majority_weights(own.len());
         return agreed(own.into_iter().map(|in_force| (weight, in_force)).collect(), total).ok();
     }
+
     agreed(polled().filter(|status| status.protocol_version > 0).filter_map(report).collect(), total_power).ok()
 }
 
@@ -68,18 +70,22 @@ pub(super) fn condition(
     let Some(in_force @ InForce { policy, capacity, protocol_version, total_power }) = in_force else {
         return last_known(network);
     };
-    let (wanted, missing) = (network.spec.policy(), in_force.missing_capacity(&network.spec));
+    let wanted = network.spec.policy();
+    let missing = in_force.missing_capacity(&network.spec);
     if policy == wanted && missing.is_none() {
         return applied(&network.spec);
     }
+
     let voters = observed.validators.iter().filter(|validator| {
         network.metadata.name.as_ref() == Some(&validator.spec.network_ref.name) && ballots::has_key(validator)
     });
     let power = |validator: &Validator| validator.status.as_ref()?.power.as_ref()?.parse::<u64>().ok();
     let held = voters.filter_map(power).map(u128::from).sum();
+
     let admission = wanted.admission.name().to_lowercase();
     let options = missing.map(capacity_options).unwrap_or_default();
     let arguments = format!("approve-policy --admission {admission} --minimum-fee {}{options}", wanted.minimum_fee);
+
     let needed = if missing.is_some() { CAPACITY_PROTOCOL_VERSION } else { POLICY_PROTOCOL_VERSION };
     let cause = if protocol_version < needed {
         let message = format!(
@@ -95,6 +101,7 @@ pub(super) fn condition(
             "the operator votes with the members' owner keys; the change takes effect with the next validator set";
         Reason::new(Code::Approving, message)
     };
+
     let message = format!(
         "the chain has {}, but the spec has {}: {}",
         describe(policy, missing.and(Some(capacity))),
@@ -117,14 +124,17 @@ fn applied(spec: &NetworkSpec) -> (ConditionStatus, Reason) {
 /// The condition according to the previous status. The policy rarely changes, so an operator that has not polled the
 /// nodes yet, or cannot reach them, keeps reporting it.
 fn last_known(network: &Network) -> (ConditionStatus, Reason) {
-    let (spec, old) = (&network.spec, network.status.as_ref());
-    if old.is_some_and(|old| {
+    let spec = &network.spec;
+    let old = network.status.as_ref();
+    let was_applied = old.is_some_and(|old| {
         old.admission == Some(spec.admission)
             && old.minimum_fee.as_ref() == Some(&spec.minimum_fee)
             && spec.capacity().is_none_or(|wanted| old.capacity == Some(wanted.into()))
-    }) {
+    });
+    if was_applied {
         return applied(spec);
     }
+
     let previous = old.and_then(|old| find(&old.conditions, POLICY_APPLIED));
     if let Some(previous) = previous
         && previous.status == "False"

@@ -5,7 +5,7 @@ use kube::ResourceExt as _;
 
 use super::observe::{Observed, available};
 use crate::{
-    api::{Activity, Code, Network, condition},
+    api::{Activity, BizraNode, Code, Network, condition},
     domain::conditions::{ConditionStatus, Reason, is_true},
     resources::{labels, names, pod, workload},
     runtime::named,
@@ -23,6 +23,7 @@ pub(super) fn readiness(network: &Network, observed: &Observed) -> (ConditionSta
             Reason::new(Code::Hibernated, "projections have no source while the network is hibernated"),
         );
     }
+
     let name = network.name_any();
     let is_late = |projection: &&str| {
         named(&parts.deployments, &names::projection(&name, projection)).is_none_or(|live| available(live) == 0)
@@ -32,6 +33,7 @@ pub(super) fn readiness(network: &Network, observed: &Observed) -> (ConditionSta
     if late.is_empty() {
         return (ConditionStatus::True, Reason::new(Code::InSync, "all projections are at the head of the chain"));
     }
+
     let failures = late.iter().filter_map(|projection| {
         let rejection = named(&parts.deployments, &names::projection(&name, projection)).and_then(workload::rejection);
         let why = rejection.map(str::to_owned).or_else(|| failure(observed, projection))?;
@@ -41,21 +43,24 @@ pub(super) fn readiness(network: &Network, observed: &Observed) -> (ConditionSta
     if !failures.is_empty() {
         return (ConditionStatus::False, Reason::new(Code::Failing, failures.join("; ")));
     }
-    let has_source = observed.nodes.iter().any(|node| {
-        let is_full_node = pod::label(&node.metadata, labels::COMPONENT) == Some(labels::Component::FullNode.label());
-        let conditions = node.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
-        is_full_node && is_true(conditions, condition::READY)
-    });
-    if !has_source {
+
+    if !observed.nodes.iter().any(is_ready_full_node) {
         let message = "projections read from full nodes, and none is in sync; create a NodePool, or check the conditions of its nodes";
         return (ConditionStatus::False, Reason::new(Code::NoFullNode, message));
     }
+
     let first = names::projection(&name, late[0]);
     let message = format!(
         "these projections are more than a minute behind the chain: {}; see kubectl logs deployment/{first}",
         late.join(", ")
     );
     (ConditionStatus::False, Reason::new(Code::Behind, message))
+}
+
+fn is_ready_full_node(node: &BizraNode) -> bool {
+    let is_full_node = pod::label(&node.metadata, labels::COMPONENT) == Some(labels::Component::FullNode.label());
+    let conditions = node.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
+    is_full_node && is_true(conditions, condition::READY)
 }
 
 /// True if the condition may change soon. No watch covers the projections' pods.

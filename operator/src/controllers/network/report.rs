@@ -14,14 +14,15 @@ use super::{
     observe::Observed,
     peering,
     plan::{Plan, serving},
-    policy, projections,
+    policy::{self, InForce},
+    projections,
     roll::{self, Progress},
     stalls, waits,
 };
 use crate::{
     api::{
-        BackupStatus, BizraNode, BizraNodeStatus, Code, Endpoints, Network, NetworkStatus, Offender, ProvenSet,
-        QuorumStatus, ValidatorCounts, condition,
+        BackupStatus, BizraNode, BizraNodeStatus, Code, Endpoints, Network, NetworkStatus, Offender, PeeringStatus,
+        ProvenSet, QuorumStatus, ValidatorCounts, condition,
     },
     chain::ResumePoint,
     controllers::{Context, ReconcileError, jailings, signed},
@@ -41,6 +42,10 @@ use crate::{
 
 /// Maximum number of entries in `status.offenders`.
 const OFFENDERS_MAX: usize = 10;
+const OFFENDER_REASON_MAX_BYTES: usize = 64;
+const OFFENDER_MESSAGE_MAX_BYTES: usize = 256;
+/// Maximum length of `status.version`, which lists the versions of all nodes.
+const VERSIONS_MAX_BYTES: usize = 256;
 /// Maximum length of a validator's message when quoted in the Network's condition.
 const BLOCKER_MAX_BYTES: usize = 512;
 /// A validator votes if its signature is in a certificate at most this many blocks old.
@@ -60,11 +65,13 @@ pub async fn report(
     let old = network.status.clone().unwrap_or_default();
     let new = status(network, observed, plan, outcome.err());
     context.set_waiting(&uid, &new.waits);
+
     let ready = is_true(&new.conditions, condition::READY);
     let changed = without_counters(&old) != without_counters(&new);
     if !changed && (old == new || !context.counters_are_due(&uid)) {
         return Ok(ready);
     }
+
     let mut written = network.clone();
     let events = condition_events(&old.conditions, &new.conditions);
     written.status = Some(new);
@@ -153,123 +160,219 @@ fn low_volumes(validators: &[Validator<'_>]) -> Option<Reason> {
     Some(Reason::new(Code::VolumeLow, format!("{count}; {name}: {message}")))
 }
 
+/// The voting power of a network.
+struct Power {
+    /// The power of this cluster's validators.
+    local: u128,
+    /// The power of the whole validator set.
+    total: u128,
+    /// The power that is in sync and able to vote, in all clusters.
+    ready: u128,
+    /// True if the quorum depends on other clusters, on which no node reports.
+    is_quorum_unknown: bool,
+}
+
+impl Power {
+    fn of(validators: &[Validator<'_>], observed: &Observed, remote: Option<&RemoteView>) -> Self {
+        let local: u128 = validators.iter().map(|validator| validator.seat).sum();
+        let total = match &observed.proven {
+            Some(set) if remote.is_some() => set.total().into(),
+            _ => local,
+        };
+
+        let able = validators.iter().filter(|validator| validator.supports_quorum(observed));
+        let local_ready: u128 = able.map(|validator| validator.power).sum();
+        let ready = local_ready + remote.map_or(0, RemoteView::available_power);
+
+        let is_remote_unknown = remote.is_some_and(|remote| !remote.is_known);
+        let is_quorum_unknown = is_remote_unknown && !Thresholds::of(total).can_halt(local);
+        Self { local, total, ready, is_quorum_unknown }
+    }
+
+    fn status(&self) -> QuorumStatus {
+        QuorumStatus {
+            total_power: self.total.to_string(),
+            ready_power: self.ready.to_string(),
+            needed_power: Thresholds::of(self.total).needed().to_string(),
+        }
+    }
+}
+
+/// The inputs of the status, and the values that both its conditions and its other fields use.
+struct Findings<'a> {
+    network: &'a Network,
+    observed: &'a Observed,
+    plan: &'a Plan,
+    failure: Option<&'a ReconcileError>,
+    validators: Vec<Validator<'a>>,
+    power: Power,
+    /// The largest lag of any validator, in blocks.
+    lag: Option<i64>,
+    in_force: Option<InForce>,
+    peering: Option<PeeringStatus>,
+}
+
+impl<'a> Findings<'a> {
+    fn new(network: &'a Network, observed: &'a Observed, plan: &'a Plan, failure: Option<&'a ReconcileError>) -> Self {
+        let validators = validators(observed, plan);
+        let lag = validators.iter().filter_map(|validator| validator.status()?.lag).max();
+        let remote = peering::remote(network, observed);
+        let power = Power::of(&validators, observed, remote.as_ref());
+        let peering = remote.map(|remote| peering::status(network, observed, &plan.ceremony, &remote, power.local));
+        let in_force = policy::in_force(observed);
+        Self { network, observed, plan, failure, validators, power, lag, in_force, peering }
+    }
+
+    /// All nodes of the network, except those that were replaced.
+    fn nodes(&self) -> impl Iterator<Item = &'a BizraNode> {
+        let name = self.network.name_any();
+        self.observed.nodes.iter().filter(move |node| node.spec.network_ref.name == name && !quorum::is_replaced(node))
+    }
+
+    fn validator_nodes(&self) -> impl Iterator<Item = &'a BizraNode> {
+        self.validators.iter().filter_map(|validator| validator.node)
+    }
+
+    fn ready_count(&self) -> usize {
+        self.validators.iter().filter(|validator| validator.is_ready()).count()
+    }
+
+    fn counts(&self) -> ValidatorCounts {
+        let able = self.validators.iter().filter(|validator| validator.supports_quorum(self.observed));
+        let voting = able.filter(|validator| votes(validator.status())).count();
+        ValidatorCounts {
+            desired: self.network.spec.validators,
+            ready: i32::try_from(self.ready_count()).unwrap_or(i32::MAX),
+            voting: i32::try_from(voting).unwrap_or(i32::MAX),
+        }
+    }
+
+    fn height(&self) -> Option<i64> {
+        let heights =
+            self.validators.iter().filter_map(|validator| Some((validator.status()?.height?, validator.power)));
+        Thresholds::of(self.power.local).reached(heights)
+    }
+
+    /// The distinct versions of the nodes, separated by commas.
+    fn versions(&self) -> Option<String> {
+        let versions: BTreeSet<&str> =
+            self.nodes().filter_map(|node| node.status.as_ref()?.version.as_deref()).collect();
+        let versions = versions.into_iter().collect::<Vec<_>>().join(",");
+        (!versions.is_empty()).then(|| shorten(&versions, VERSIONS_MAX_BYTES))
+    }
+
+    /// Sets `Ready`, and the conditions that say whether the operator is working toward it or is stalled.
+    fn set_readiness(&self, conditions: &mut Conditions<'_>) {
+        let plan = self.plan;
+        let (is_ready, reason) = readiness(plan, &self.validators, self.ready_count());
+        conditions.set(condition::READY, ConditionStatus::from(is_ready), &reason);
+
+        let refused_write = self.failure.and_then(ReconcileError::refusal).map(refused);
+        let refusal = refused_write.or_else(|| rejected_pod(self.validator_nodes()));
+        let mut faults = stalls::all(self.network, self.observed, &self.validators);
+        // A node stays ready while a change to its configuration is rejected.
+        faults.retain(|fault| plan.hibernated.is_none() && (!is_ready || fault.code == Code::WriteRefused));
+        let stalled = Reason::combined(plan.stalled.iter().chain(&refusal).cloned().chain(faults));
+
+        let behind = plan.roll.as_ref().and_then(|roll| match &roll.progress {
+            Progress::Rolling(reason) | Progress::Waiting(reason) => Some(reason),
+            Progress::Current | Progress::Stalled(_) => None,
+        });
+        conditions.set_progress(&ReconcileProgress {
+            ready: is_ready,
+            reason: &reason,
+            is_done: plan.steps.is_empty(),
+            behind,
+            failure: self.failure.filter(|_| refusal.is_none()).map(ToString::to_string),
+            stalled: stalled.as_ref(),
+            suspended_by: active_suspension(plan),
+        });
+    }
+
+    /// Sets the conditions that are absent in normal operation.
+    fn set_exceptions(&self, conditions: &mut Conditions<'_>) {
+        let plan = self.plan;
+        if let Some(paused) = &plan.paused {
+            conditions.set(condition::PAUSED, ConditionStatus::True, paused);
+        }
+        if let Some(hibernated) = &plan.hibernated {
+            conditions.set(condition::HIBERNATED, ConditionStatus::from(self.observed.pods_left() == 0), hibernated);
+        }
+        if let Some(concentration) = &plan.concentration {
+            conditions.set(condition::POWER_CONCENTRATED, ConditionStatus::True, concentration);
+        }
+        if let Some(suspension) = jailings::suspension(self.network, &plan.jailings) {
+            conditions.set(condition::JAILED_VALIDATOR, ConditionStatus::True, &suspension);
+        }
+
+        // A fault of the history comes first, because it also keeps the validators from pruning.
+        if let Some(fault) = history::fault_among(self.nodes()).or_else(|| low_volumes(&self.validators)) {
+            conditions.set(condition::DEGRADED, ConditionStatus::True, &fault);
+        }
+    }
+
+    /// Sets the conditions of the gateway, the projections, the backup, the policy and peering.
+    fn set_features(&self, conditions: &mut Conditions<'_>, old: &NetworkStatus) {
+        let Self { network, observed, .. } = *self;
+        if network.spec.gateway.is_some() {
+            let (condition_status, reason) = gateway(observed, &network.name_any());
+            conditions.set(condition::GATEWAY_READY, condition_status, &reason);
+        }
+        if !network.spec.projections.is_empty() {
+            let (condition_status, reason) = projections::readiness(network, observed);
+            conditions.set(condition::PROJECTIONS_READY, condition_status, &reason);
+        }
+        if let Some(destination) = backup::destination(network, observed) {
+            let (condition_status, reason) = destination.condition(Some(network), &old.conditions, observed.now);
+            conditions.set(condition::BACKUP_CURRENT, condition_status, &reason);
+        }
+
+        let (condition_status, reason) = policy::condition(network, observed, self.in_force);
+        conditions.set(condition::POLICY_APPLIED, condition_status, &reason);
+
+        if let Some(peering) = &self.peering {
+            let (condition_status, reason) = peering::condition(network, observed, peering);
+            conditions.set(condition::PEERING_READY, condition_status, &reason);
+        }
+    }
+}
+
 /// Computes the status.
 pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Option<&ReconcileError>) -> NetworkStatus {
     let old = network.status.clone().unwrap_or_default();
     let generation = network.metadata.generation.unwrap_or(0);
-    let validators = validators(observed, plan);
-    let all = |node: &BizraNode| node.spec.network_ref.name == network.name_any() && !quorum::is_replaced(node);
-    let statuses: Vec<&BizraNodeStatus> =
-        observed.nodes.iter().filter(|node| all(node)).filter_map(|node| node.status.as_ref()).collect();
-
-    let lag = validators.iter().filter_map(|validator| validator.status()?.lag).max();
-    let ready: Vec<&Validator<'_>> = validators.iter().filter(|validator| validator.is_ready()).collect();
-    let able = || validators.iter().filter(|validator| validator.supports_quorum(observed));
-    let voting = able().filter(|validator| votes(validator.status())).count();
-    let local_power: u128 = validators.iter().map(|validator| validator.seat).sum();
-    let remote = peering::remote(network, observed);
-    let total_power =
-        observed.proven.as_ref().filter(|_| remote.is_some()).map_or(local_power, |set| set.total().into());
-    let ready_power =
-        able().map(|validator| validator.power).sum::<u128>() + remote.as_ref().map_or(0, RemoteView::available_power);
-    let heights = validators.iter().filter_map(|validator| Some((validator.status()?.height?, validator.power)));
-    let height = Thresholds::of(local_power).reached(heights);
-    let quorum = QuorumStatus {
-        total_power: total_power.to_string(),
-        ready_power: ready_power.to_string(),
-        needed_power: Thresholds::of(total_power).needed().to_string(),
-    };
-    let versions: BTreeSet<&str> = statuses.iter().filter_map(|status| status.version.as_deref()).collect();
-    let versions = versions.into_iter().collect::<Vec<_>>().join(",");
+    let findings = Findings::new(network, observed, plan, failure);
 
     let mut conditions = Conditions::new(&old.conditions, generation, observed.now);
-    let (is_ready, reason) = readiness(plan, &validators, ready.len());
-    conditions.set(condition::READY, ConditionStatus::from(is_ready), &reason);
-    let own_nodes = || validators.iter().filter_map(|validator| validator.node);
-    let refused = failure.and_then(ReconcileError::refusal).map(refused).or_else(|| rejected_pod(own_nodes()));
-    let mut faults = stalls::all(network, observed, &validators);
-    // A node stays ready while a change to its configuration is rejected.
-    faults.retain(|fault| plan.hibernated.is_none() && (!is_ready || fault.code == Code::WriteRefused));
-    conditions.set_progress(&ReconcileProgress {
-        ready: is_ready,
-        reason: &reason,
-        is_done: plan.steps.is_empty(),
-        behind: plan.roll.as_ref().and_then(|roll| match &roll.progress {
-            Progress::Rolling(reason) | Progress::Waiting(reason) => Some(reason),
-            Progress::Current | Progress::Stalled(_) => None,
-        }),
-        failure: failure.filter(|_| refused.is_none()).map(ToString::to_string),
-        stalled: Reason::combined(plan.stalled.iter().chain(&refused).cloned().chain(faults)).as_ref(),
-        suspended_by: active_suspension(plan),
-    });
-    if let Some(paused) = &plan.paused {
-        conditions.set(condition::PAUSED, ConditionStatus::True, paused);
-    }
-    if let Some(hibernated) = &plan.hibernated {
-        conditions.set(condition::HIBERNATED, ConditionStatus::from(observed.pods_left() == 0), hibernated);
-    }
-    if let Some(concentration) = &plan.concentration {
-        conditions.set(condition::POWER_CONCENTRATED, ConditionStatus::True, concentration);
-    }
-    if let Some(suspension) = jailings::suspension(network, &plan.jailings) {
-        conditions.set(condition::JAILED_VALIDATOR, ConditionStatus::True, &suspension);
-    }
-    // A fault of the history comes first, because it also keeps the validators from pruning.
-    let fault = history::fault_among(observed.nodes.iter().filter(|node| all(node)));
-    if let Some(fault) = fault.or_else(|| low_volumes(&validators)) {
-        conditions.set(condition::DEGRADED, ConditionStatus::True, &fault);
-    }
-    if network.spec.gateway.is_some() {
-        let (condition_status, reason) = gateway(observed, &network.name_any());
-        conditions.set(condition::GATEWAY_READY, condition_status, &reason);
-    }
-    if !network.spec.projections.is_empty() {
-        let (condition_status, reason) = projections::readiness(network, observed);
-        conditions.set(condition::PROJECTIONS_READY, condition_status, &reason);
-    }
-    if let Some(destination) = backup::destination(network, observed) {
-        let (condition_status, reason) = destination.condition(Some(network), &old.conditions, observed.now);
-        conditions.set(condition::BACKUP_CURRENT, condition_status, &reason);
-    }
-    let in_force = policy::in_force(observed);
-    let (condition_status, reason) = policy::condition(network, observed, in_force);
-    conditions.set(condition::POLICY_APPLIED, condition_status, &reason);
-    let peering =
-        remote.as_ref().map(|remote| peering::status(network, observed, &plan.ceremony, (remote, local_power)));
-    if let Some(peering) = &peering {
-        let (condition_status, reason) = peering::condition(network, observed, peering);
-        conditions.set(condition::PEERING_READY, condition_status, &reason);
-    }
-    let is_hidden = remote.is_some_and(|remote| !remote.is_known) && !Thresholds::of(total_power).can_halt(local_power);
-    set_quorum(&mut conditions, plan, (!is_hidden).then_some(ready_power), total_power);
-    set_ignored(&mut conditions, network, plan, ignored::of_nodes(own_nodes()));
-    set_synced(&mut conditions, lag);
+    findings.set_readiness(&mut conditions);
+    findings.set_exceptions(&mut conditions);
+    findings.set_features(&mut conditions, &old);
+    set_quorum(&mut conditions, plan, &findings.power);
+    set_ignored(&mut conditions, network, plan, ignored::of_nodes(findings.validator_nodes()));
+    set_synced(&mut conditions, findings.lag);
     set_up_to_date(&mut conditions, plan);
     set_certificates(&mut conditions, observed, plan);
+
     let mut open: Vec<Wait<'_>> = failure.map(Wait::retry).into_iter().collect();
     if active_suspension(plan).is_none() {
-        open.extend(waits::open(network, observed, plan, &validators, &conditions));
+        open.extend(waits::open(network, observed, plan, &findings.validators, &conditions));
     }
     let waits = Deadline::of(Some(network)).enforce(&mut conditions, &old.waits, open);
 
+    let in_force = findings.in_force;
     let roll = plan.roll.as_ref();
     NetworkStatus {
         observed_generation: generation,
         operator: Some(observed.operator_namespace.clone()),
         endpoints: endpoints(network, observed),
         backup: backup::destination(network, observed).and_then(|destination| destination.status()),
-        peering,
         conditions: conditions.finish(),
         waits,
-        validators: ValidatorCounts {
-            desired: network.spec.validators,
-            ready: i32::try_from(ready.len()).unwrap_or(i32::MAX),
-            voting: i32::try_from(voting).unwrap_or(i32::MAX),
-        },
-        quorum,
-        height: height.or(old.height),
-        lag,
-        version: (!versions.is_empty()).then(|| shorten(&versions, 256)),
+        validators: findings.counts(),
+        quorum: findings.power.status(),
+        height: findings.height().or(old.height),
+        lag: findings.lag,
+        version: findings.versions(),
         admission: in_force.map(|in_force| in_force.policy.admission.into()).or(old.admission),
         minimum_fee: in_force.map(|in_force| in_force.policy.minimum_fee.to_string()).or(old.minimum_fee),
         capacity: in_force.map(|in_force| in_force.capacity.into()).or(old.capacity),
@@ -282,7 +385,8 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
         revision: roll.map(|roll| roll.rollout.target.clone()).or(old.revision),
         rollout: roll.map_or(old.rollout, |roll| roll.rollout.record()),
         permit: roll.map_or(old.permit, |roll| roll.permit.clone()),
-        offenders: offenders(&validators),
+        offenders: offenders(&findings.validators),
+        peering: findings.peering,
         jailings: plan.jailings.clone(),
         recreated_validators: old.recreated_validators,
         validator_set: observed.validator_set.map(proven_set).or(old.validator_set),
@@ -296,6 +400,7 @@ fn endpoints(network: &Network, observed: &Observed) -> Option<Endpoints> {
     let outside = balancer.and_then(|one| one.hostname.clone().or_else(|| one.ip.as_ref().map(address)));
     let inside = || format!("{}.{}.svc", service.name_any(), service.namespace().unwrap_or_default());
     let host = outside.unwrap_or_else(inside);
+
     let is_encrypted = network.spec.gateway.as_ref().is_some_and(|gateway| gateway.tls.is_some());
     let scheme = if is_encrypted { "https" } else { "http" };
     let url = |port: u16| format!("{scheme}://{host}:{port}");
@@ -303,23 +408,28 @@ fn endpoints(network: &Network, observed: &Observed) -> Option<Endpoints> {
 }
 
 fn validators<'a>(observed: &'a Observed, plan: &'a Plan) -> Vec<Validator<'a>> {
-    // A replacement stands in for the validator that it replaced.
-    let node = |name: &str| {
-        let own = named(&observed.nodes, name)?;
-        let replaces = |node: &&BizraNode| pod::annotation(&node.metadata, labels::REPLACES) == Some(name);
-        let nodes = std::iter::once(own).chain(observed.nodes.iter().filter(replaces));
-        nodes.filter(|node| !quorum::is_replaced(node)).min_by_key(|node| quorum::is_full_node(node))
+    plan.membership.nodes.iter().map(|name| validator(name, observed, &plan.ceremony)).collect()
+}
+
+fn validator<'a>(name: &'a str, observed: &'a Observed, ceremony: &Ceremony) -> Validator<'a> {
+    let node = serving_node(name, observed);
+    let power = ceremony::power(ceremony, name, node);
+    let seat = if power > 0 {
+        power
+    } else {
+        let resource = named(&observed.validators, name);
+        let in_set = resource.and_then(|resource| resource.status.as_ref()?.power.as_ref()?.parse().ok());
+        in_set.unwrap_or_else(|| ceremony::power(ceremony, name, None))
     };
-    let validator = |name: &'a String| {
-        let node = node(name);
-        let power = ceremony::power(&plan.ceremony, name, node);
-        let in_set =
-            named(&observed.validators, name).and_then(|one| one.status.as_ref()?.power.as_ref()?.parse().ok());
-        let seat =
-            if power > 0 { power } else { in_set.unwrap_or_else(|| ceremony::power(&plan.ceremony, name, None)) };
-        Validator { name, power: power.into(), seat: seat.into(), node }
-    };
-    plan.membership.nodes.iter().map(validator).collect()
+    Validator { name, power: power.into(), seat: seat.into(), node }
+}
+
+/// The validator's own node, or the replacement that stands in for it.
+fn serving_node<'a>(name: &str, observed: &'a Observed) -> Option<&'a BizraNode> {
+    let own = named(&observed.nodes, name)?;
+    let replaces = |node: &&BizraNode| pod::annotation(&node.metadata, labels::REPLACES) == Some(name);
+    let nodes = std::iter::once(own).chain(observed.nodes.iter().filter(replaces));
+    nodes.filter(|node| !quorum::is_replaced(node)).min_by_key(|node| quorum::is_full_node(node))
 }
 
 /// Compares two heights from the same status. Other nodes' statuses may be a minute newer, and many blocks ahead. Lag
@@ -423,14 +533,13 @@ fn active_suspension(plan: &Plan) -> Option<&Reason> {
     plan.paused.as_ref().or(hibernated)
 }
 
-/// `ready` is `None` if the quorum is in other clusters, on which no node reports.
-fn set_quorum(conditions: &mut Conditions<'_>, plan: &Plan, ready: Option<u128>, total: u128) {
-    let (is_hidden, ready) = (ready.is_none(), ready.unwrap_or(0));
+fn set_quorum(conditions: &mut Conditions<'_>, plan: &Plan, power: &Power) {
+    let Power { ready, total, .. } = *power;
     let (condition_status, reason) = if !matches!(plan.ceremony, Ceremony::Done { .. }) {
         (ConditionStatus::Unknown, Reason::new(Code::NoGenesis, "there is no usable genesis; see the Ready condition"))
     } else if let Some(reason) = &plan.hibernated {
         (ConditionStatus::Unknown, reason.clone())
-    } else if is_hidden {
+    } else if power.is_quorum_unknown {
         (ConditionStatus::Unknown, peering::no_reporter())
     } else if Thresholds::of(total).is_quorum(ready) {
         (
@@ -512,24 +621,20 @@ fn set_certificates(conditions: &mut Conditions<'_>, observed: &Observed, plan: 
 }
 
 fn offenders(validators: &[Validator<'_>]) -> Vec<Offender> {
-    validators
-        .iter()
-        .filter(|validator| !validator.is_ready())
-        .take(OFFENDERS_MAX)
-        .map(|validator| {
-            let conditions = validator.status().map(|status| status.conditions.as_slice()).unwrap_or_default();
-            let relevant =
-                find(conditions, condition::KEY_NOT_IN_GENESIS).or_else(|| find(conditions, condition::READY));
-            Offender {
-                name: validator.node_name(),
-                reason: relevant.map_or_else(|| Code::Missing.to_string(), |condition| shorten(&condition.reason, 64)),
-                message: relevant.map_or_else(
-                    || "the node is being created".to_owned(),
-                    |condition| shorten(&condition.message, 256),
-                ),
-            }
-        })
-        .collect()
+    validators.iter().filter(|validator| !validator.is_ready()).take(OFFENDERS_MAX).map(offender).collect()
+}
+
+fn offender(validator: &Validator<'_>) -> Offender {
+    let name = validator.node_name();
+    let conditions = validator.status().map(|status| status.conditions.as_slice()).unwrap_or_default();
+    match find(conditions, condition::KEY_NOT_IN_GENESIS).or_else(|| find(conditions, condition::READY)) {
+        Some(cause) => Offender {
+            name,
+            reason: shorten(&cause.reason, OFFENDER_REASON_MAX_BYTES),
+            message: shorten(&cause.message, OFFENDER_MESSAGE_MAX_BYTES),
+        },
+        None => Offender { name, reason: Code::Missing.to_string(), message: "the node is being created".to_owned() },
+    }
 }
 
 #[cfg(test)]

@@ -95,13 +95,8 @@ pub fn decide(
     let mut roll = Roll { rollout, permit: None, progress: Progress::Current, held_back: BTreeMap::new() };
     let Some(census) = census else { return Ok(roll) };
 
-    roll.rollout.retry_without(|node| {
-        let is_recreated = names.iter().any(|name| name == node) && named(&observed.nodes, node).is_none();
-        !is_recreated && members.iter().all(|member| member.name != node)
-    });
-    for member in members.iter().filter(|member| member.source.is_some() && member.is_in_place()) {
-        roll.rollout.note_in_sync(&member.name, &member.assigned);
-    }
+    note_progress(&mut roll.rollout, observed, names, &members);
+
     if network.spec.activity == Activity::Hibernated {
         // No node is running that could test the new template.
         hold_back(&mut roll, names, &members, &BTreeMap::new());
@@ -111,18 +106,18 @@ pub fn decide(
         }
         return Ok(roll);
     }
+
     settle_permit(&mut roll, &old, &members, suspension, observed.now);
     let is_halted = !census.may_have_quorum();
-    // No revision can sync without a quorum, so a node that runs has not failed. It gets a new deadline later.
-    let is_excused = |failed: &mut FailedRevision| {
-        let runs = members.iter().any(|member| member.name == failed.node && member.runs());
-        is_halted && runs && old.rollout.failed_revision.as_ref().is_none_or(|known| known.revision != failed.revision)
-    };
-    roll.rollout.failed.take_if(is_excused);
+    if is_halted {
+        // No revision can sync without a quorum, so a node that runs has not failed. It gets a new deadline later.
+        roll.rollout.failed.take_if(|failed| is_new_failure_of_running_node(failed, &old, &members));
+    }
     if roll.permit.is_none() && !repair_yields(&roll.rollout, &old, &members, observed.now) {
         let deadline = i64::from(network.spec.update_deadline_seconds);
         roll.permit = permit_repair(&roll.rollout, census, &members, observed.now, deadline);
     }
+
     let is_outage = is_halted && suspension.is_none();
     let mut outage = if is_outage { outage::decide(&roll, network, observed, &members) } else { Outage::default() };
     match (&roll.permit, outage.wait) {
@@ -135,38 +130,58 @@ pub fn decide(
         }
         (Some(_), _) => {}
     }
+
     // A newly granted permit is acted on only once it is in the status.
     let permit = roll.permit.clone().filter(|permit| old.permit.as_ref() == Some(permit));
     outage.updates.extend(permit.map(|permit| (permit.node, permit.revision)));
     if suspension.is_none() {
         withdraw_abandoned_images(&roll, &members, &mut outage.updates);
     }
+
     // If no revision has ever worked and no node votes, a mistyped first image is corrected on all nodes at once.
-    if (census.any_node_votes() || roll.rollout.good.is_some() || roll.rollout.failed.is_some())
-        && !planted::is(Bug::PermitIgnored)
-    {
+    let has_started = census.any_node_votes() || roll.rollout.good.is_some() || roll.rollout.failed.is_some();
+    if has_started && !planted::is(Bug::PermitIgnored) {
         hold_back(&mut roll, names, &members, &outage.updates);
     }
-    if let Some(failure) = roll.rollout.failure() {
-        roll.progress = Progress::Stalled(failure);
-    }
-    // After a failure, the refused image is that of the automatic rollback.
-    let refusal = |member: &Member<'_>| {
-        let image =
-            if roll.rollout.failed.is_some() { &member.node.spec.template.image } else { &roll.rollout.wanted.image };
-        images::refusal(member.node, image)
-    };
-    if let Some(refusal) = members.iter().filter(|member| member.source.is_some()).find_map(refusal) {
-        roll.progress = Progress::Stalled(refusal);
+
+    if let Some(reason) = refused_image(&roll.rollout, &members).or_else(|| roll.rollout.failure()) {
+        roll.progress = Progress::Stalled(reason);
     }
     Ok(roll)
+}
+
+/// Forgets the failure of a node that has left, and notes the revisions with which nodes are in sync.
+fn note_progress(rollout: &mut Rollout, observed: &Observed, names: &[String], members: &[Member<'_>]) {
+    rollout.retry_without(|node| {
+        let is_recreated = names.iter().any(|name| name == node) && named(&observed.nodes, node).is_none();
+        !is_recreated && members.iter().all(|member| member.name != node)
+    });
+    for member in members.iter().filter(|member| member.source.is_some() && member.is_in_place()) {
+        rollout.note_in_sync(&member.name, &member.assigned);
+    }
+}
+
+fn is_new_failure_of_running_node(failed: &FailedRevision, old: &NetworkStatus, members: &[Member<'_>]) -> bool {
+    let is_new = old.rollout.failed_revision.as_ref().is_none_or(|known| known.revision != failed.revision);
+    is_new && members.iter().any(|member| member.name == failed.node && member.runs())
+}
+
+/// Why one of the Network's own nodes will not run the image that it should have.
+fn refused_image(rollout: &Rollout, members: &[Member<'_>]) -> Option<Reason> {
+    members.iter().filter(|member| member.source.is_some()).find_map(|member| {
+        // After a failure, the refused image is that of the automatic rollback.
+        let template = if rollout.failed.is_some() { &member.node.spec.template } else { &rollout.wanted };
+        images::refusal(member.node, &template.image)
+    })
 }
 
 /// Returns nodes to the good revision if the spec changed during their trial and the next trial is not theirs. No
 /// deadline applies to them any more, so they could stay down beside the next node on trial.
 fn withdraw_abandoned_images(roll: &Roll, members: &[Member<'_>], updates: &mut BTreeMap<String, String>) {
     let Roll { rollout, permit, .. } = roll;
-    let (Some(good), Some(good_image)) = (&rollout.good, rollout.good_image()) else { return };
+    let Some(good) = &rollout.good else { return };
+    let Some(good_image) = rollout.good_image() else { return };
+
     for member in members.iter().filter(|member| rollout.is_on_trial() && member.assigned != rollout.target) {
         let Some(source) = member.source else { continue };
         let image = &source.spec.template.image;
@@ -174,6 +189,7 @@ fn withdraw_abandoned_images(roll: &Roll, members: &[Member<'_>], updates: &mut 
         if image == good_image || !(is_unused || member.is_failing()) {
             continue;
         }
+
         let has_turn = members.iter().any(|other| {
             other.source.is_some_and(|own| own.metadata.name == source.metadata.name)
                 && (updates.contains_key(&other.name) || permit.as_ref().is_some_and(|held| held.node == other.name))
@@ -198,19 +214,23 @@ fn settle_permit(
         roll.permit = settle_repair(member, permit, now);
         return;
     }
+
     let wanted = member.destination(&roll.rollout);
-    if wanted != permit.revision || (member.assigned == permit.revision && member.is_in_place()) {
+    let is_complete = member.assigned == permit.revision && member.is_in_place();
+    if wanted != permit.revision || is_complete {
         return;
     }
     if member.unrelated_loss(&roll.rollout).is_some() {
         return;
     }
+
     let is_another = member.pod_uid() != permit.pod_uid;
     // A node outside the quorum needed the permit only because it did not respond; its pool checks whether the new pod
     // syncs. A pod that was lost and recreated from the previous template needs its own permit.
     if is_another && (member.is_outside_quorum || member.pod_is_current() == Some(false)) {
         return;
     }
+
     let is_created = member.assigned == permit.revision && member.pod_is_current() == Some(true);
     let is_used = is_another
         || is_created
@@ -219,6 +239,7 @@ fn settle_permit(
     if (now >= permit.expires_at.0 || suspension.is_some()) && !is_used {
         return;
     }
+
     if now < permit.deadline_at.0 {
         roll.progress = Progress::Rolling(Reason::new(
             Code::RollingUpdate,
@@ -227,6 +248,7 @@ fn settle_permit(
         roll.permit = Some(permit);
         return;
     }
+
     // If the rollback fails too, keep the original failure. A node that never got the revision has not tested it.
     if member.was_given(&permit.revision) && permit.revision == roll.rollout.target {
         roll.rollout.fail(&member.name, &member.last_seen());
@@ -257,6 +279,19 @@ fn repair_yields(rollout: &Rollout, old: &NetworkStatus, members: &[Member<'_>],
         && members.iter().any(waits)
 }
 
+fn may_repair(member: &Member<'_>, repair: &Repair, census: &Census, members: &[Member<'_>]) -> bool {
+    match repair.action {
+        RepairAction::Restart => census.may_stop(&member.name) == Verdict::Safe,
+        RepairAction::Resync | RepairAction::NewVolume | RepairAction::NewKeys => {
+            // G4: one node at a time, and only if other nodes hold its blocks.
+            let height = member.node.status.as_ref().and_then(|status| status.height).unwrap_or(0);
+            let is_another_resyncing = members.iter().any(|other| other.name != member.name && other.is_resyncing());
+            !is_another_resyncing
+                && census.may_resync(&member.name, u64::try_from(height).unwrap_or(0)) == Verdict::Safe
+        }
+    }
+}
+
 /// Grants a permit for the next allowed repair. Repairs precede updates, because an update may be waiting for that
 /// node.
 fn permit_repair(
@@ -266,20 +301,11 @@ fn permit_repair(
     now: Timestamp,
     deadline: i64,
 ) -> Option<Permit> {
-    let may = |member: &&Member<'_>, repair: &Repair| match repair.action {
-        RepairAction::Restart => census.may_stop(&member.name) == Verdict::Safe,
-        RepairAction::Resync | RepairAction::NewVolume | RepairAction::NewKeys => {
-            // G4: one node at a time, and only if other nodes hold its blocks.
-            let height = member.node.status.as_ref().and_then(|status| status.height).unwrap_or(0);
-            let others = members.iter().filter(|other| other.name != member.name);
-            !others.into_iter().any(Member::is_resyncing)
-                && census.may_resync(&member.name, u64::try_from(height).unwrap_or(0)) == Verdict::Safe
-        }
-    };
     let (member, repair) = members
         .iter()
         .filter_map(|member| Some((member, member.awaited_repair()?)))
-        .find(|(member, repair)| may(member, repair))?;
+        .find(|(member, repair)| may_repair(member, repair, census, members))?;
+
     let expires_at = later(now, PERMIT_SECONDS);
     // A new volume would never sync with a revision that is being rolled back.
     let rolls_back = repair.action == RepairAction::NewVolume && rollout.rollback().is_some();
@@ -302,78 +328,105 @@ fn choose(
     members: &[Member<'_>],
     suspension: Option<&Reason>,
 ) {
-    let now = observed.now;
-    // An unproven revision is tested on one node. If that node's permit is lost, it gets another, so that the deadline
-    // applies. No other node gets the revision in the meantime.
-    let unproven = roll.rollout.failed.is_none() && roll.rollout.is_on_trial();
-    let on_trial = |member: &Member<'_>| unproven && member.was_given(&roll.rollout.target) && !member.is_in_place();
-    let mut candidates: Vec<(&Member<'_>, String)> = members
-        .iter()
-        .filter_map(|member| {
-            let wanted = member.destination(&roll.rollout);
-            // A non-voting node's own controller replaces its pod, without a permit.
-            let outdated = member.pod_is_current() == Some(false) && member.voting_state != VotingState::NotVoting;
-            (member.assigned != wanted || outdated || on_trial(member)).then_some((member, wanted))
-        })
-        .collect();
+    let mut candidates: Vec<&Member<'_>> =
+        members.iter().filter(|member| needs_update(member, &roll.rollout)).collect();
     if let Some(suspension) = suspension {
         if !candidates.is_empty() {
             roll.progress = Progress::Waiting(suspension.clone());
         }
         return;
     }
-    if members.iter().any(on_trial) {
-        candidates.retain(|(member, _)| on_trial(member));
+
+    // While one node tests an unproven revision, no other node gets it.
+    if members.iter().any(|member| is_on_trial(member, &roll.rollout)) {
+        candidates.retain(|member| is_on_trial(member, &roll.rollout));
     }
     // Unhealthy nodes first, otherwise by name.
-    candidates.sort_by_key(|(member, _)| (member.voting_state, member.source.is_none()));
-    let allowed = network.spec.allow_quorum_loss_for.as_deref();
+    candidates.sort_by_key(|member| (member.voting_state, member.source.is_none()));
+
     let mut blocker = None;
-    for (member, wanted) in candidates {
+    for member in candidates {
         if let Some(loss) = member.unrelated_loss(&roll.rollout) {
             let message = format!("{} must return or be replaced before it is updated: {}", member.name, loss.what);
             blocker.get_or_insert(Progress::Waiting(Reason::new(Code::RevisionPending, message)));
             continue;
         }
-        // The canary never blocks a rollback, or a full node such as itself.
-        let image = if member.source.is_some() { &roll.rollout.wanted.image } else { &member.node.spec.template.image };
-        let is_rollback = member.source.is_some() && wanted != roll.rollout.target;
-        let is_exempt = is_rollback || member.is_outside_quorum || member.runs_image(image);
-        let objection = if is_exempt { None } else { canary::objection(network, observed, image) };
-        let refusal = objection.or_else(|| match census.may_stop(&member.name) {
-            verdict if verdict.permits(QuorumLoss::of(allowed, &wanted)) => None,
-            Verdict::Safe => None,
-            Verdict::NotNow(reason) | Verdict::NotWithoutOthers(reason) => Some(Progress::Waiting(reason)),
-            Verdict::Never(Reason { code, message }) => {
-                let message = format!("{message}; set spec.allowQuorumLossFor to {wanted} to proceed anyway");
-                Some(Progress::Stalled(Reason { code, message }))
-            }
-        });
+
+        let wanted = member.destination(&roll.rollout);
+        let refusal = canary_objection(&roll.rollout, network, observed, member, &wanted)
+            .or_else(|| quorum_objection(network, census, member, &wanted));
         let Some(refusal) = refusal else {
-            let expires_at = later(now, PERMIT_SECONDS);
-            let deadline_at = later(expires_at, i64::from(network.spec.update_deadline_seconds));
-            roll.progress = Progress::Rolling(Reason::new(
-                Code::RollingUpdate,
-                format!("{} has a permit to update to revision {wanted}", member.name),
-            ));
-            roll.permit = Some(Permit {
-                purpose: PermitPurpose::Change,
-                node: member.name.clone(),
-                pod_uid: member.pod_uid(),
-                revision: wanted,
-                expires_at: Time(expires_at),
-                deadline_at: Time(deadline_at),
-            });
+            permit_update(roll, network, member, wanted, observed.now);
             return;
         };
+
         // Report a blocker that needs intervention, or else the first one.
         if blocker.is_none() || matches!(refusal, Progress::Stalled(_)) {
             blocker = Some(refusal);
         }
     }
+
     if let Some(blocker) = blocker {
         roll.progress = blocker;
     }
+}
+
+/// True if the node is testing an unproven revision.
+fn is_on_trial(member: &Member<'_>, rollout: &Rollout) -> bool {
+    let is_unproven = rollout.failed.is_none() && rollout.is_on_trial();
+    is_unproven && member.was_given(&rollout.target) && !member.is_in_place()
+}
+
+/// True if the node needs a permit for an update. A node on trial that has lost its permit gets another, so that the
+/// deadline applies.
+fn needs_update(member: &Member<'_>, rollout: &Rollout) -> bool {
+    // A non-voting node's own controller replaces its pod, without a permit.
+    let is_outdated = member.pod_is_current() == Some(false) && member.voting_state != VotingState::NotVoting;
+    member.assigned != member.destination(rollout) || is_outdated || is_on_trial(member, rollout)
+}
+
+/// Why the canary keeps this node from the `wanted` revision. It never blocks a rollback or a full node.
+fn canary_objection(
+    rollout: &Rollout,
+    network: &Network,
+    observed: &Observed,
+    member: &Member<'_>,
+    wanted: &str,
+) -> Option<Progress> {
+    let image = if member.source.is_some() { &rollout.wanted.image } else { &member.node.spec.template.image };
+    let is_rollback = member.source.is_some() && wanted != rollout.target;
+    let is_exempt = is_rollback || member.is_outside_quorum || member.runs_image(image);
+    if is_exempt { None } else { canary::objection(network, observed, image) }
+}
+
+/// Why the quorum cannot spare this node for an update to the `wanted` revision.
+fn quorum_objection(network: &Network, census: &Census, member: &Member<'_>, wanted: &str) -> Option<Progress> {
+    let loss = QuorumLoss::of(network.spec.allow_quorum_loss_for.as_deref(), wanted);
+    match census.may_stop(&member.name) {
+        verdict if verdict.permits(loss) => None,
+        Verdict::Safe => None,
+        Verdict::NotNow(reason) | Verdict::NotWithoutOthers(reason) => Some(Progress::Waiting(reason)),
+        Verdict::Never(Reason { code, message }) => {
+            let message = format!("{message}; set spec.allowQuorumLossFor to {wanted} to proceed anyway");
+            Some(Progress::Stalled(Reason { code, message }))
+        }
+    }
+}
+
+fn permit_update(roll: &mut Roll, network: &Network, member: &Member<'_>, revision: String, now: Timestamp) {
+    let message = format!("{} has a permit to update to revision {revision}", member.name);
+    roll.progress = Progress::Rolling(Reason::new(Code::RollingUpdate, message));
+
+    let expires_at = later(now, PERMIT_SECONDS);
+    let deadline_at = later(expires_at, i64::from(network.spec.update_deadline_seconds));
+    roll.permit = Some(Permit {
+        purpose: PermitPurpose::Change,
+        node: member.name.clone(),
+        pod_uid: member.pod_uid(),
+        revision,
+        expires_at: Time(expires_at),
+        deadline_at: Time(deadline_at),
+    });
 }
 
 fn later(now: Timestamp, seconds: i64) -> Timestamp {
@@ -409,7 +462,8 @@ pub fn events(old: &NetworkStatus, new: &NetworkStatus) -> Vec<Reason> {
     if let Some(permit) = old.permit.as_ref().filter(|permit| new.permit.as_ref() != Some(permit)) {
         let failed =
             new.rollout.failed_revision.is_some() && old.rollout.failed_revision != new.rollout.failed_revision;
-        let (node, what) = (&permit.node, describe_purpose(permit));
+        let node = &permit.node;
+        let what = describe_purpose(permit);
         events.push(if failed {
             Reason::new(Code::PermitFailed, format!("{node} did not return to sync with {what}"))
         } else {

@@ -21,15 +21,15 @@ pub async fn sweep_authorities(context: &Context) -> Result<(), ReconcileError> 
         .list(&ListParams::default().labels(&selector))
         .await
         .map_err(|source| ReconcileError::Observe { what: "the certificate authorities", source })?;
+
     let mut result = Ok(());
     for secret in list.items {
         let label = |key| pod::label(&secret.metadata, key);
         // A Secret without these labels could belong to any network.
-        let (Some(namespace), Some(name), Some(uid)) =
-            (label(labels::NETWORK_NAMESPACE), label(labels::NETWORK), label(labels::NETWORK_UID))
-        else {
-            continue;
-        };
+        let Some(namespace) = label(labels::NETWORK_NAMESPACE) else { continue };
+        let Some(name) = label(labels::NETWORK) else { continue };
+        let Some(uid) = label(labels::NETWORK_UID) else { continue };
+
         if !context.settings.watches(namespace) {
             continue;
         }

@@ -42,6 +42,7 @@ pub(super) fn open<'a>(
         waits.push(wait.on(children.iter().copied()));
     }
     waits.extend(unmet(condition::UP_TO_DATE).map(|cause| rollout(network, observed, cause).on(children)));
+
     let fault = conditions.reason_if(condition::DEGRADED, ConditionStatus::True);
     waits.extend(fault.map(|cause| Wait::new(condition::DEGRADED, cause).measure(node_progress(observed))));
     waits.extend(unmet(condition::PEERING_READY).map(|cause| peering(observed, cause)));
@@ -87,6 +88,7 @@ fn gateway(network: &Network, observed: &Observed, unavailable: Option<Reason>) 
         let why = workload::rejection(live).unwrap_or("its new pods are not available yet");
         Some(Reason::new(Code::RollingUpdate, format!("Deployment {} has outdated pods: {why}", live.name_any())))
     })?;
+
     let mut pods = observed.gateway_pods.iter();
     let failure = pods.find_map(|pod| Some(format!("; pod {}: {}", pod.name_any(), pod_failure(pod)?)));
     // Kubernetes reports a missing Secret only in an Event.

@@ -40,10 +40,12 @@ impl Planner<'_> {
 
     /// Keeps protecting a network whose other steps are on hold. A network that has not started gets no objects.
     pub(super) fn maintain_access(&mut self) -> Result<(), ReconcileError> {
-        let (network, observed) = (self.network, self.observed);
+        let network = self.network;
+        let observed = self.observed;
         let nodes = observed.nodes.iter().map(|node| &node.metadata);
         let mut objects = nodes.chain(observed.api_service.iter().map(|live| &live.metadata));
         let has_started = objects.any(|object| ownership(object, network) == Ownership::Ours);
+
         if has_started && adoption::adoptions(network, observed).is_empty() {
             let cause = self.plan.stalled.take();
             self.access()?;
@@ -55,7 +57,8 @@ impl Planner<'_> {
 
     /// Plans the policies of the nodes and the gateway, and then the two main Services.
     pub(super) fn access(&mut self) -> Result<(), ReconcileError> {
-        let (network, observed) = (self.network, self.observed);
+        let network = self.network;
+        let observed = self.observed;
         let target = self.service_target();
         let is_switching =
             target == ServiceTarget::Gateway && observed.api_service.is_some() && !self.selects_gateway();
@@ -63,6 +66,7 @@ impl Planner<'_> {
         let gateway_policies = gateway::policies(network, &self.name, &self.namespace, observed.platform);
         let has_conflict = self.await_policies(target, &gateway_policies);
         let closes = has_conflict || (target == ServiceTarget::Gateway && self.may_lack_protection());
+
         // A separate write, because the API server may reject the whole Service for an unrelated field.
         if (closes || (is_switching && is_protected))
             && let Some(write) = service::closure(network, observed.api_service.as_ref())
@@ -96,7 +100,9 @@ impl Planner<'_> {
     }
 
     fn node_policies(&self, callers: ServiceTarget) -> (NetworkPolicy, Option<NetworkPolicy>) {
-        let (name, namespace, operator) = (&self.name, &self.namespace, &self.observed.operator_namespace);
+        let name = &self.name;
+        let namespace = &self.namespace;
+        let operator = &self.observed.operator_namespace;
         (
             network_policy::network_policy(self.network, name, namespace, operator, callers),
             network_policy::clients_policy(self.network, name, namespace, callers),
@@ -138,6 +144,7 @@ impl Planner<'_> {
         if !self.is_isolated() {
             return false;
         }
+
         let observed = self.observed;
         let policies = if target == ServiceTarget::Gateway {
             let Ok(live) = &observed.gateway else { return false };
@@ -147,6 +154,7 @@ impl Planner<'_> {
             let (nodes, clients) = self.node_policies(ServiceTarget::Either);
             vec![(observed.policy.as_ref(), Some(nodes)), (observed.clients_policy.as_ref(), clients)]
         };
+
         let mut has_conflict = false;
         for (live, desired) in policies {
             if let Some(desired) = desired
@@ -171,18 +179,21 @@ impl Planner<'_> {
             // Connected clients are served until the last gateway pod terminates, which needs all the other resources.
             return self.align(std::slice::from_ref(running), &[]);
         }
+
         let running = running.and_then(|running| running.spec.replicas);
         let mut wanted = gateway::parts(self.network, &self.name, &self.namespace, observed.platform, running)?;
         protection::enforce(self.network, &mut wanted.deployments, live);
         pull_secrets::inherit_all(&mut wanted.deployments, &observed.default_pull_secrets);
         workload::select_linux_hosts(&mut wanted.deployments, &live.deployments)?;
+
         self.align(&live.config_maps, &wanted.config_maps)?;
         self.align(&live.services, &wanted.services)?;
         self.align(&live.budgets, &wanted.budgets)?;
+
         // Envoy must not start with a configuration that the operator did not write.
-        if live.config_maps.iter().all(|config| ownership(&config.metadata, self.network) == Ownership::Ours)
-            || wanted.deployments.is_empty()
-        {
+        let owns_configuration =
+            live.config_maps.iter().all(|config| ownership(&config.metadata, self.network) == Ownership::Ours);
+        if owns_configuration || wanted.deployments.is_empty() {
             self.align(&live.deployments, &wanted.deployments)?;
         }
         self.align(&live.autoscalers, &wanted.autoscalers)
@@ -204,6 +215,7 @@ impl Planner<'_> {
             }
             return Ok(());
         };
+
         if !self.may_own(live.map(|live| &live.metadata), "NetworkPolicy", &desired.name_any()) {
             self.lacks_policy = true;
             return Ok(());

@@ -127,31 +127,39 @@ pub(super) fn members<'a>(
     observed: &'a Observed,
     census: Option<&Census>,
 ) -> Result<Vec<Member<'a>>, serde_json::Error> {
-    let member = |node: &'a BizraNode| {
-        let name = node.name_any();
-        let replaced =
-            pod::annotation(&node.metadata, labels::REPLACES).filter(|_| !planted::is(Bug::GoodTemplateForgotten));
-        let source = replaced.map_or(Some(node), |replaced| named(&observed.nodes, replaced));
-        let source = source.filter(|source| ownership(&source.metadata, network) == Ownership::Ours);
-        let pod = named(&observed.pods, &name);
-        Ok(Member {
-            pod,
-            loss: pod.and_then(|pod| hosts::loss(node, pod, &observed.claims)),
-            voting_state: census.map_or(VotingState::NotVoting, |census| census.voting_state(&name)),
-            is_outside_quorum: source.is_none()
-                && census.is_some_and(|census| census.powers().all(|(voter, _)| voter != name)),
-            assigned: source.map_or_else(|| revision::of_template(&node.spec.template), rollout::assigned)?,
-            has_template: match source.filter(|source| source.spec.template != node.spec.template) {
-                Some(source) => {
-                    revision::of_template(&source.spec.template)? == revision::of_template(&node.spec.template)?
-                }
-                None => true,
-            },
-            name,
-            node,
-            source,
-        })
-    };
     let of_network = observed.nodes.iter().filter(|node| node.spec.network_ref.name == network.name_any());
-    of_network.filter(|node| !quorum::is_replaced(node)).map(member).collect()
+    of_network.filter(|node| !quorum::is_replaced(node)).map(|node| member(node, network, observed, census)).collect()
+}
+
+fn member<'a>(
+    node: &'a BizraNode,
+    network: &Network,
+    observed: &'a Observed,
+    census: Option<&Census>,
+) -> Result<Member<'a>, serde_json::Error> {
+    let name = node.name_any();
+    let replaced =
+        pod::annotation(&node.metadata, labels::REPLACES).filter(|_| !planted::is(Bug::GoodTemplateForgotten));
+    let source = replaced.map_or(Some(node), |replaced| named(&observed.nodes, replaced));
+    let source = source.filter(|source| ownership(&source.metadata, network) == Ownership::Ours);
+
+    let assigned = source.map_or_else(|| revision::of_template(&node.spec.template), rollout::assigned)?;
+    let has_template = match source.filter(|source| source.spec.template != node.spec.template) {
+        Some(source) => revision::of_template(&source.spec.template)? == revision::of_template(&node.spec.template)?,
+        None => true,
+    };
+
+    let pod = named(&observed.pods, &name);
+    let is_powerless = census.is_some_and(|census| census.powers().all(|(voter, _)| voter != name));
+    Ok(Member {
+        pod,
+        loss: pod.and_then(|pod| hosts::loss(node, pod, &observed.claims)),
+        voting_state: census.map_or(VotingState::NotVoting, |census| census.voting_state(&name)),
+        is_outside_quorum: source.is_none() && is_powerless,
+        assigned,
+        has_template,
+        name,
+        node,
+        source,
+    })
 }

@@ -96,12 +96,15 @@ pub(super) fn decide(roll: &Roll, network: &Network, observed: &Observed, member
     if planted::is(Bug::OutageIgnored) {
         return Outage::default();
     }
+
     let ours = || members.iter().filter(|member| member.source.is_some());
     let is_proven = !roll.rollout.is_on_trial();
     let mut trials = ours().filter(|member| !is_proven && member.assigned == roll.rollout.target);
-    let (is_on_trial, has_started) = (trials.clone().next().is_some(), trials.clone().any(Member::has_started));
+    let is_on_trial = trials.clone().next().is_some();
+    let has_started = trials.clone().any(Member::has_started);
     let fails_too = trials.any(|member| member.is_failing() || member.is_rejected());
     let first = first_to_try(roll, ours()).filter(|_| !is_on_trial);
+
     let objection = canary::objection(network, observed, &roll.rollout.wanted.image);
     let objection = objection.filter(|objection| matches!(objection, Progress::Stalled(_)));
     // A repair keeps its node on the revision in its permit.
@@ -114,6 +117,7 @@ pub(super) fn decide(roll: &Roll, network: &Network, observed: &Observed, member
         if member.assigned == wanted {
             continue;
         }
+
         let keeps_image =
             image_reference(&member.node.spec.template.image) == image_reference(&roll.rollout.wanted.image);
         let may_try = keeps_image || is_proven || has_started || first == Some(member.name.as_str());
@@ -121,6 +125,7 @@ pub(super) fn decide(roll: &Roll, network: &Network, observed: &Observed, member
             || (may_try && member.is_rejected())
             || ((keeps_image || is_proven || planted::is(Bug::SlowStartUpdated)) && member.is_overdue(observed.now));
         let objection = objection.as_ref().filter(|_| !keeps_image && !is_proven);
+
         if wanted != roll.rollout.target || (is_needed && !fails_too && objection.is_none()) {
             outage.updates.insert(member.name.clone(), wanted);
         } else if is_needed && objection.is_some() {
@@ -134,6 +139,7 @@ pub(super) fn decide(roll: &Roll, network: &Network, observed: &Observed, member
             blocker.get_or_insert(Progress::Waiting(Reason::new(Code::ValidatorsStarting, message)));
         }
     }
+
     outage.wait = if outage.updates.is_empty() {
         // A node that already has the revision needs a permit, so that its deadline applies.
         blocker.filter(|_| !is_on_trial && !is_proven)

@@ -33,7 +33,8 @@ pub(super) struct RetainedResources {
 /// Determines which resources belong to this Network's chain.
 pub(super) fn classify(network: &Network, observed: &Observed) -> RetainedResources {
     let chain = network.spec.chain_id.as_str();
-    let (genesis, owners) = (observed.genesis.as_ref(), observed.owners.as_ref());
+    let genesis = observed.genesis.as_ref();
+    let owners = observed.owners.as_ref();
     let claims = observed.claims.iter().filter(|claim| claim.metadata.deletion_timestamp.is_none());
 
     let own_genesis = genesis.and_then(|genesis| ceremony::chain_of(network, genesis).ok());
@@ -57,14 +58,14 @@ pub(super) fn classify(network: &Network, observed: &Observed) -> RetainedResour
     // Keep an older seed: an earlier chain may be restored from a backup that lacks it, since it is in another
     // namespace.
     let is_older = |metadata: &ObjectMeta| metadata.creation_timestamp < network.metadata.creation_timestamp;
-    let continues = is_own_genesis && genesis.is_some_and(|genesis| is_older(&genesis.metadata));
+    let continues_chain = is_own_genesis && genesis.is_some_and(|genesis| is_older(&genesis.metadata));
 
     let mut sorter = Sorter { chain, deletions: Vec::new(), others: Vec::new() };
     for claim in claims {
         sorter.sort(claim, is_own_claim(claim));
     }
     if let Some(owners) = owners {
-        sorter.sort(owners, !is_ambiguous && (continues || !is_older(&owners.metadata)));
+        sorter.sort(owners, !is_ambiguous && (continues_chain || !is_older(&owners.metadata)));
     }
     if let Some(genesis) = genesis {
         sorter.sort(genesis, is_own_genesis);
@@ -152,5 +153,5 @@ impl Sorter<'_> {
 }
 
 #[cfg(test)]
-#[path = "estate_tests.rs"]
+#[path = "retained_tests.rs"]
 mod tests;
