@@ -56,13 +56,15 @@ pub(super) async fn evict(
             }
         }
     };
+
     match context.write(write).await? {
         WriteOutcome::Written => {
             context.metrics.permits.with_label_values(&[result]).inc();
             let message = match &plan.repairs {
                 None => "evicted the pod to recreate it from the current spec".to_owned(),
                 Some(repair) => {
-                    let (cause, action) = (format!("{:?}", repair.cause), format!("{:?}", repair.action));
+                    let cause = format!("{:?}", repair.cause);
+                    let action = format!("{:?}", repair.action);
                     context.metrics.repairs.with_label_values(&[cause.as_str(), action.as_str()]).inc();
                     format!("evicted the pod because of {cause}; repair action: {}", action.to_lowercase())
                 }
@@ -85,7 +87,8 @@ pub(super) async fn evict(
 
 /// True if the Network still holds this permit and a fresh poll of all other nodes shows that a quorum remains.
 async fn is_permit_confirmed(context: &Context, node: &BizraNode, permit: &Permit) -> Result<bool, ReconcileError> {
-    let (client, namespace) = (&context.client, node.namespace().unwrap_or_default());
+    let client = &context.client;
+    let namespace = node.namespace().unwrap_or_default();
     let name = &node.spec.network_ref.name;
     let Some(network) = reading::get::<Network>(client, &namespace, name, "the Network").await? else {
         return Ok(false);
@@ -93,6 +96,7 @@ async fn is_permit_confirmed(context: &Context, node: &BizraNode, permit: &Permi
     if !is_held(&network, permit, Timestamp::now()) {
         return Ok(false);
     }
+
     let nodes = reading::list_all::<BizraNode>(client, &namespace, "the BizraNodes").await?;
     let pods: Vec<Pod> = reading::list(client, &namespace, &format!("{}={name}", labels::NETWORK), "the pods").await?;
     let genesis = reading::get(client, &namespace, &names::genesis(name), "the genesis").await?;
@@ -101,10 +105,12 @@ async fn is_permit_confirmed(context: &Context, node: &BizraNode, permit: &Permi
         (pod.name_any(), context.probes.poll_now(&key, &pod.uid().unwrap_or_default()).await)
     });
     let statuses: BTreeMap<_, _> = futures::future::join_all(polls).await.into_iter().collect();
+
     let checked = check_quorum(&network, permit, genesis.as_ref(), &nodes, &pods, &statuses);
     if let Err(verdict) = &checked {
         tracing::info!(node = %permit.node, ?verdict, "permit not used: the final quorum check failed");
     }
+
     let has_peering =
         statuses.get(&permit.node).and_then(ReportedStatus::status).is_some_and(|own| own.peering.is_some());
     let is_loss_accepted =
@@ -147,6 +153,7 @@ pub(in crate::controllers) fn check_quorum(
     let genesis = genesis.and_then(|genesis| genesis_of(network, genesis).ok()).map(|(genesis, _)| genesis);
     let census = Census::take(genesis.as_ref(), &nodes, pods, statuses, Freshness::Live);
     let census = census.with_remote(network.spec.peering.as_ref().map(|_| RemoteView::of(&nodes, statuses)).as_ref());
+
     let (verdict, loss) = match permit.purpose {
         PermitPurpose::Change => {
             let allowed = network.spec.allow_quorum_loss_for.as_deref();

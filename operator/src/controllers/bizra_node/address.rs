@@ -59,24 +59,28 @@ fn validator_of<'a>(service: &Service, validators: &'a [Validator]) -> Option<&'
 
 /// Reads the network's peering Services.
 pub(super) async fn observe(
-    (context, source): (&Context, Source),
+    context: &Context,
+    source: Source,
     node: &BizraNode,
     observed: &Observed,
     validators: &[Validator],
 ) -> Result<Addresses, ReconcileError> {
     // A node without a Network keeps its Service.
     let Some(network) = &observed.network else { return Ok(Addresses::default()) };
-    let (namespace, has_peering) = (node.namespace().unwrap_or_default(), network.spec.peering.is_some());
+    let namespace = node.namespace().unwrap_or_default();
+    let has_peering = network.spec.peering.is_some();
     let source = if has_peering { source } else { Source::Cache };
     let is_peering = |name: &str| names::peering_stem(name).is_some();
     let mut services: Vec<Service> =
         reading::some_of_network(context, source, (&namespace, &network.name_any()), "the Services", is_peering)
             .await?;
+
     let mut used = peering::spec_of(node, observed).map(|_| choose(node, observed, validators, &services));
     if let Some(address) = used.as_mut().filter(|address| address.service.is_none()) {
         let name = names::peering_service(&address.name);
         address.service = reading::one(context, source, &namespace, &name, "the Service").await?;
     }
+
     services.retain(|service| {
         let is_needed = used.as_ref().is_some_and(|used| address_name(service) == Some(&used.name))
             || (has_peering && validator_of(service, validators).is_some());
@@ -93,6 +97,7 @@ fn choose(node: &BizraNode, observed: &Observed, validators: &[Validator], servi
     let own = validators.iter().find(|validator| replacement::nodes(validator).any(|node| node == name));
     let is_free = |service: &&Service| validator_of(service, validators).is_none();
     let named = |address: &str| services.iter().find(|service| address_name(service) == Some(address));
+
     let existing = if let Some(own) = own {
         let is_own = |service: &&Service| validator_of(service, std::slice::from_ref(own)).is_some();
         // A Service from before the Validator existed, or from an earlier version of the operator.
@@ -103,15 +108,16 @@ fn choose(node: &BizraNode, observed: &Observed, validators: &[Validator], servi
         let previous = observed.pod.as_ref().and_then(|pod| pod::label(&pod.metadata, labels::PEERING_ADDRESS));
         previous.and_then(named).or_else(|| services.iter().find(|service| writer(service) == Some(&name)))
     };
-    let address = existing.and_then(address_name).map_or_else(
-        || {
-            let first = node.annotations().get(labels::REPLACES).unwrap_or(&name);
-            let others = (1..=services.len()).map(|number| names::alternative_address(first, number));
-            let is_usable = |address: &String| own.is_none() || named(address).as_ref().is_none_or(is_free);
-            [first.clone()].into_iter().chain(others).find(is_usable).unwrap_or_default()
-        },
-        str::to_owned,
-    );
+
+    let address = if let Some(address) = existing.and_then(address_name) {
+        address.to_owned()
+    } else {
+        let first = node.annotations().get(labels::REPLACES).unwrap_or(&name);
+        let others = (1..=services.len()).map(|number| names::alternative_address(first, number));
+        let is_usable = |address: &String| own.is_none() || named(address).as_ref().is_none_or(is_free);
+        [first.clone()].into_iter().chain(others).find(is_usable).unwrap_or_default()
+    };
+
     let service = named(&address);
     let validator = own.or_else(|| validator_of(service?, validators));
     let is_replaced = validator.is_some_and(|validator| replacement::target_node(validator) != name);

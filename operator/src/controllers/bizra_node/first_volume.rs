@@ -82,6 +82,7 @@ pub(super) async fn is_confirmed(
     if !(observed.follows(node) && is_new && only_creates_pvc) {
         return Ok(false);
     }
+
     let key = key_of(network);
     let live_read = without_slot(context.shared_reads.share(&key, Box::pin(read(context, &key)))).await?;
     Ok(live_read
@@ -103,7 +104,8 @@ impl LiveRead {
 }
 
 async fn read(context: &Context, (namespace, network): &ObjectKey) -> Result<LiveRead, ReconcileError> {
-    let (client, genesis) = (&context.client, names::genesis(network));
+    let client = &context.client;
+    let genesis = names::genesis(network);
     let nodes = async {
         let api = Api::<BizraNode>::namespaced(client.clone(), namespace);
         let listed = api.list_metadata(&ListParams::default().limit(NODES_MAX)).await;
@@ -114,6 +116,7 @@ async fn read(context: &Context, (namespace, network): &ObjectKey) -> Result<Liv
         reading::get(client, namespace, &genesis, "the genesis"),
         nodes,
     )?;
+
     context.metrics.cache_reads.with_label_values(&["live"]).inc_by(3);
     let versions = nodes.into_iter().filter_map(|node| node.metadata.name.zip(node.metadata.resource_version));
     Ok(LiveRead { network, genesis, versions: versions.collect() })

@@ -111,17 +111,16 @@ pub fn decide(node: &BizraNode, observed: &Observed) -> Healing {
 
 /// Withdraws a pending resync that would discard history.
 fn protect_history(node: &BizraNode, observed: &Observed, healing: Healing) -> Healing {
-    let (Some(pod), Some(repair)) = (&observed.pod, &healing.repair) else { return healing };
+    let Some(pod) = &observed.pod else { return healing };
+    let Some(repair) = &healing.repair else { return healing };
+
     let is_pending = |repair: &Repair| pod.metadata.uid.as_ref() == Some(&repair.pod_uid);
     // Restarts do not help a node that needs a block which no peer keeps.
     let is_left_behind = observed.reported.status().is_some_and(|polled| polled.unavailable_height > 0);
     let needs_resync = is_left_behind || (repair.action == RepairAction::Resync && is_pending(repair));
-    let refusal = history::refusal_to_resync(node, observed).filter(|_| needs_resync);
-    let (Some(refusal), Some(Diagnosis::Corrupt(what) | Diagnosis::Stuck(what))) =
-        (refusal, diagnose(node, observed, pod))
-    else {
-        return healing;
-    };
+    let Some(refusal) = history::refusal_to_resync(node, observed).filter(|_| needs_resync) else { return healing };
+    let Some(Diagnosis::Corrupt(what) | Diagnosis::Stuck(what)) = diagnose(node, observed, pod) else { return healing };
+
     Healing {
         fault: Some(Reason::new(Code::ResyncRefused, format!("{what}; {refusal}"))),
         repair: Healing::unchanged(node).repair.filter(|recorded| !is_pending(recorded)),
@@ -155,13 +154,13 @@ fn evaluate(node: &BizraNode, observed: &Observed) -> Healing {
             let message = format!("{what}; the kubelet restarts it with increasing backoff");
             Healing { fault: Some(Reason::new(Code::CrashLoop, message)), repair: recorded, next: Next::Wait }
         }
-        Some(Diagnosis::Corrupt(what)) => with_fault(observed, pod, recorded, (RepairCause::DatabaseCorrupt, &what)),
+        Some(Diagnosis::Corrupt(what)) => with_fault(observed, pod, recorded, RepairCause::DatabaseCorrupt, &what),
         Some(Diagnosis::Keyless(what)) => {
             // Earlier repairs for other causes do not count toward a key repair.
             let recorded = recorded.filter(|recorded| recorded.cause == RepairCause::KeyRefused);
-            with_fault(observed, pod, recorded, (RepairCause::KeyRefused, &what))
+            with_fault(observed, pod, recorded, RepairCause::KeyRefused, &what)
         }
-        Some(Diagnosis::Stuck(what)) => with_fault(observed, pod, recorded, (RepairCause::Stuck, &what)),
+        Some(Diagnosis::Stuck(what)) => with_fault(observed, pod, recorded, RepairCause::Stuck, &what),
     }
 }
 
@@ -213,7 +212,7 @@ fn without_fault(observed: &Observed, pod: &Pod, recorded: Option<Repair>) -> He
 }
 
 /// Handles a repairable fault.
-fn with_fault(observed: &Observed, pod: &Pod, recorded: Option<Repair>, (cause, what): (RepairCause, &str)) -> Healing {
+fn with_fault(observed: &Observed, pod: &Pod, recorded: Option<Repair>, cause: RepairCause, what: &str) -> Healing {
     let code = format!("{cause:?}");
     let uid = pod.uid().unwrap_or_default();
     let waiting = |next: &str, repair: Option<Repair>| Healing {
@@ -221,10 +220,12 @@ fn with_fault(observed: &Observed, pod: &Pod, recorded: Option<Repair>, (cause, 
         repair,
         next: Next::Wait,
     };
+
     if observed.is_on_trial {
         // A repair would hide a bad image: a node that diverges would restart from its peers' state and look healthy.
         return waiting("a canary is not repaired while it tests a new image; revert spec.image of its Network", None);
     }
+
     // A repair that was never executed does not count: the pod was replaced for another reason.
     let tried = recorded.as_ref().map_or(0, |recorded| recorded.attempt - i32::from(!is_used(recorded, pod)));
     if let Some(recorded) = recorded.as_ref().filter(|recorded| recorded.pod_uid == uid && recorded.cause == cause) {
@@ -239,6 +240,7 @@ fn with_fault(observed: &Observed, pod: &Pod, recorded: Option<Repair>, (cause, 
         };
         return Healing { next: Next::Act, ..waiting(next, Some(recorded.clone())) };
     }
+
     if tried >= REPAIRS_MAX {
         let message = format!(
             r#"{what}; {tried} repairs failed and automatic repair has stopped; fix the cause, then run `kubectl patch bizranode {} --subresource status --type merge -p '{{"status":{{"repair":null}}}}'` (runbook repair-exhausted)"#,
@@ -250,6 +252,7 @@ fn with_fault(observed: &Observed, pod: &Pod, recorded: Option<Repair>, (cause, 
             next: Next::Exhausted,
         };
     }
+
     if tried > 0
         && let Some(recorded) = &recorded
         && is_recent(recorded, observed)
@@ -259,6 +262,7 @@ fn with_fault(observed: &Observed, pod: &Pod, recorded: Option<Repair>, (cause, 
         let next = format!("repair {tried} did not fix it; next attempt in {} min", left.as_secs() / 60 + 1);
         return waiting(&next, Some(recorded.clone()));
     }
+
     let action = match cause {
         RepairCause::Stuck if tried < RESTARTS_MAX => RepairAction::Restart,
         RepairCause::Stuck | RepairCause::DatabaseCorrupt => RepairAction::Resync,
@@ -351,6 +355,7 @@ fn stuck(observed: &Observed, pod: &Pod) -> Option<String> {
     if !is_true(&network.conditions, condition::QUORUM_SAFE) || !container_runs(pod) || observed.idle < stuck_after {
         return None;
     }
+
     // Neither a restart nor a resync provides a missing certificate.
     if startup::is_waiting(pod) {
         return None;
@@ -359,12 +364,14 @@ fn stuck(observed: &Observed, pod: &Pod) -> Option<String> {
     if hosts::is_unreachable(pod) {
         return None;
     }
+
     let status = pod.status.as_ref()?;
     let ready = status.conditions.iter().flatten().find(|condition| condition.type_ == "Ready")?;
     let unready_since = ready.last_transition_time.as_ref().filter(|_| ready.status == "False")?;
     if since(observed.now, unready_since) < stuck_after {
         return None;
     }
+
     let seconds = stuck_after.as_secs();
     match &observed.reported {
         ReportedStatus::Status(polled) if polled.unavailable_height > 0 => Some(history::unavailable(polled).message),

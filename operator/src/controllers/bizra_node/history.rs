@@ -53,7 +53,9 @@ fn held_retention(node: &BizraNode, observed: &Observed) -> Option<Reason> {
     if config_map::has_retention(file) || own.height == 0 || others.any(|other| other.serves_from(own.oldest)) {
         return None;
     }
-    let (oldest, name) = (own.oldest, &other.name);
+
+    let oldest = own.oldest;
+    let name = &other.name;
     let next = if other.is_archive && other.oldest <= oldest {
         format!("it is applied once archive {name} is in sync")
     } else {
@@ -74,6 +76,7 @@ pub(super) fn refusal_to_resync(node: &BizraNode, observed: &Observed) -> Option
         |oldest| observed.keepers.iter().filter(|other| other.serves_from(oldest)).map(|other| &other.name).min();
     let delete = format!("run `kubectl delete pvc {}`", names::claim(&own.name));
     let discard = format!("run `kubectl delete pvc {} --wait=false` and delete the pod", names::claim(&own.name));
+
     if !own.is_archive {
         let keeps = observed.is_full_node(node) && retention(node, observed).is_none() && own.height > 0;
         return (keeps && source(own.oldest).is_none()).then(|| {
@@ -81,6 +84,7 @@ pub(super) fn refusal_to_resync(node: &BizraNode, observed: &Observed) -> Option
             format!("it is not resynced while no other node keeps the history from block {oldest}; to discard that history, {discard}")
         });
     }
+
     let next = match source(1) {
         _ if !observed.is_full_node(node) => "remove `archive` from its spec to let the operator repair it".to_owned(),
         Some(source) => format!("to replay the history from {source}, {delete}"),
@@ -105,11 +109,13 @@ pub(super) fn last_copy(node: &BizraNode, observed: &Observed) -> Option<Reason>
     observed.pod.as_ref().filter(|pod| pod.metadata.deletion_timestamp.is_none())?;
     let Keeper { name, oldest, height, .. } = own(node, observed);
     let has_blocks = height > 0 || observed.reported.status().is_some_and(|polled| polled.finalized_height > 0);
+
     let is_validator = !observed.is_full_node(node);
     // A validator whose key cannot be rotated keeps its pod anyway. In a consortium, other members have copies.
     let is_exempt = is_validator
         && (!super::heal::may_have_new_keys(node, observed) || super::peering::spec_of(node, observed).is_some());
     let keeps = has_blocks && !is_exempt && retention(node, observed).is_none();
+
     // The permit releases validators' volumes one at a time, so only the last of them has to stay.
     let is_copy = |other: &Keeper| {
         if is_validator && other.is_validator { other.has_from(oldest) } else { other.serves_from(oldest) }
@@ -139,6 +145,7 @@ pub(super) fn fault(node: &BizraNode, observed: &Observed) -> Option<Reason> {
     if let Some(reason) = last_copy(node, observed) {
         return Some(reason);
     }
+
     let Keeper { name, is_archive, oldest, .. } = own(node, observed);
     if !is_archive || oldest <= 1 {
         return held_retention(node, observed);
@@ -149,6 +156,7 @@ pub(super) fn fault(node: &BizraNode, observed: &Observed) -> Option<Reason> {
             format!("the archive cannot restore the blocks below {oldest} from its backup, and retries: {error}");
         return (!error.is_empty()).then(|| Reason::new(Code::ArchiveIncomplete, message));
     }
+
     // If the first blocks are gone everywhere, the archive keeps as much as there is.
     let source = observed.keepers.iter().filter(|other| other.serves_from(1)).map(|other| &other.name).min()?;
     let message = format!(

@@ -39,6 +39,7 @@ fn note(images: &mut Vec<UsedImage>, pod: &Pod, polled: Option<&NodeStatus>) {
     if exit.is_none() && !container_runs(pod) {
         return;
     }
+
     let known = images.iter().position(|used| used.image == reference).map(|index| images.remove(index));
     let mut current = known.unwrap_or_else(|| UsedImage { image: reference.to_owned(), ..UsedImage::default() });
     // A node reports its versions only once consensus has started.
@@ -55,6 +56,7 @@ fn note(images: &mut Vec<UsedImage>, pod: &Pod, polled: Option<&NodeStatus>) {
                 lacks(used.protocol_version, polled.protocol_version) || lacks(used.database_format, format);
         }
     }
+
     if !container_runs(pod) && exit.is_some_and(|exit| is_too_old(&exit)) {
         current.too_old = true;
         let is_no_newer = |used: &UsedImage| {
@@ -66,6 +68,7 @@ fn note(images: &mut Vec<UsedImage>, pod: &Pod, polled: Option<&NodeStatus>) {
             used.too_old |= is_no_newer(used);
         }
     }
+
     images.insert(0, current);
     images.truncate(USED_IMAGES_MAX);
 }

@@ -50,15 +50,21 @@ pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Ac
         context.forget(&uid);
         return Ok(Action::await_change());
     };
+
     if node.meta().deletion_timestamp.is_some() {
         return Ok(Action::await_change());
     }
+
     let mut outcome = act::act(&context, &node, &plan.steps).await;
-    if let (Ok(()), Some(_), Some(replacement)) = (&outcome, &plan.eviction, &plan.replacement) {
+    if outcome.is_ok()
+        && plan.eviction.is_some()
+        && let Some(replacement) = &plan.replacement
+    {
         let replacement = super::inheritance::complete_pod(&context.caches, replacement);
         outcome = check_replacement(&context.client, &replacement).await;
     }
     let again = if outcome.is_ok() { act::evict(&context, &node, &plan).await? } else { None };
+
     if observed.reported == ReportedStatus::Unasked
         && node.status.as_ref().is_some_and(|status| !status.conditions.is_empty())
     {
@@ -66,6 +72,7 @@ pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Ac
         outcome?;
         return Ok(Action::requeue(REQUEUE_NOT_POLLED));
     }
+
     let ready = report::report(&context, &node, &observed, &plan, outcome.as_ref()).await?;
     // A repair needs one more step after the node is ready: clearing it from the status.
     // A fault concerning history ends with a change to another node, which does not trigger a reconcile of this one.
@@ -75,6 +82,7 @@ pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Ac
         && observed.destination(&node).is_none_or(|destination| destination.fault(observed.now).is_none());
     let pace = if settled && may_poll_rarely(&node, &observed, &plan) { Pace::Rare } else { Pace::Usual };
     context.probes.set_pace(&key_of(&node), pace);
+
     outcome?;
     context.succeeded(&uid);
     if let Some(again) = again {
@@ -83,6 +91,7 @@ pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Ac
     if context.take_more_to_report(&uid) {
         return Ok(Action::requeue(super::context::STARTUP_REPORT_INTERVAL));
     }
+
     let stuck_after = Duration::try_from(context.settings.healing.stuck_after).unwrap_or(REQUEUE_NOT_READY);
     let interval = context.settings.status_interval;
     let wait = if settled {

@@ -27,6 +27,7 @@ use crate::{
     },
     probe::{ProbeTarget, ReportedStatus},
     resources::{labels, names, platform::Platform, startup, survey},
+    runtime::ObjectKey,
 };
 
 /// All inputs to the plan.
@@ -134,55 +135,31 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
     // Use the cache: no irreversible step depends on the certificates, and those of 100 nodes take 100 kB.
     let certificates = context.caches.config_maps.last_watched(&(namespace.clone(), names::certificates(network_name)));
     let pod: Option<Pod> = reading::one(context, of_pod, &namespace, &name, "the pod").await?;
-    let survey_pod = reading::if_watched(context, Source::Cache, &namespace, &survey::name(&name), "the pod").await?;
-    let survey_pod = survey_pod.filter(|pod: &Pod| ownership(&pod.metadata, node) == Ownership::Ours);
+    let survey_pod = survey_pod(context, node).await?;
+
     // A slightly stale list is harmless: when a missing node reaches the cache, it triggers another reconcile of this
     // one.
     let nodes = context.caches.nodes.of_network(&namespace, network_name);
-    let default_image = &context.settings.default_image;
-    let is_canary_pod =
-        |(network, pod)| canary::is_on_trial(network, (node, pod), nodes.iter().map(Arc::as_ref), default_image);
-    let is_on_trial = network.as_ref().zip(pod.as_ref()).is_some_and(is_canary_pod);
+    let is_on_trial = is_on_trial(context, node, network.as_ref(), pod.as_ref(), &nodes);
+
     let validators: Vec<Validator> =
         reading::of_network(context, source, &namespace, network_name, "the Validators").await?;
     let listed = network.as_ref().map(|network| validator_names(network, genesis.as_ref()));
     let retired = network.as_ref().zip(listed.as_ref()).map(|(network, listed)| retired_nodes(network, listed, &nodes));
     let (voters, followers) = listed.map(|listed| followers(&nodes, &listed, &validators)).unwrap_or_default();
     let key_rotator = validators.iter().find(|validator| replacement::may_rotate(validator, &name));
-    let key_rotator = key_rotator.map(kube::ResourceExt::name_any);
-    let replaced_by = successor(node, &nodes, &validators);
 
-    let mut keepers = history::keepers(nodes.iter().map(Arc::as_ref).filter(|other| other.name_any() != name));
-    if claim.as_ref().is_some_and(|claim| claim.metadata.deletion_timestamp.is_some()) {
-        let claims: Vec<PersistentVolumeClaim> =
-            reading::of_network(context, source, &namespace, network_name, "the PVCs").await?;
-        mark_deleted_volumes(&mut keepers, &claims);
-    }
-
-    let writes_backup = |node: &&Arc<BizraNode>| node.spec.template.backup.is_some();
-    let backups = nodes.iter().filter(writes_backup).map(|node| node.name_any()).collect();
+    let keepers = other_keepers(context, source, node, &nodes, claim.as_ref()).await?;
 
     let key = (namespace, name);
-    let (mut idle, last_height) = (SignedDuration::ZERO, context.probes.last_height(&key));
-    let reported = if let Some(target) = pod.as_ref().and_then(|pod| probe_target(pod, network.as_ref())) {
-        let pod_uid = target.pod_uid.clone();
-        context.probes.start_polling(key.clone(), target);
-        idle = SignedDuration::try_from(context.probes.idle(&key, &pod_uid)).unwrap_or(SignedDuration::MAX);
-        match source {
-            Source::Cache => context.probes.latest(&key, &pod_uid),
-            Source::Live => Box::pin(context.probes.recent(&key, &pod_uid)).await,
-        }
-    } else {
-        context.probes.forget(&key);
-        ReportedStatus::Unknown("its container is not running".to_owned())
-    };
-    let (now, limits, platform) = (Timestamp::now(), context.settings.healing, context.settings.platform);
-    let has_policy = has_policy(context, &key.0, network_name).await?;
+    let target = pod.as_ref().and_then(|pod| probe_target(pod, network.as_ref()));
+    let Polled { reported, idle, last_height } = poll(context, source, &key, target).await;
+
     let mut observed = Observed {
-        has_policy,
+        now: Timestamp::now(),
+        has_policy: has_policy(context, &key.0, network_name).await?,
         addresses: address::Addresses::default(),
         authorization: None,
-        now,
         network,
         claim,
         config,
@@ -192,22 +169,85 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
         voters,
         replaced: retired.unwrap_or_default(),
         keepers,
-        backups,
-        key_rotator,
-        replaced_by,
+        backups: nodes.iter().filter(|node| node.spec.template.backup.is_some()).map(|node| node.name_any()).collect(),
+        key_rotator: key_rotator.map(kube::ResourceExt::name_any),
+        replaced_by: successor(node, &nodes, &validators),
         pod,
         survey_pod,
         is_on_trial,
         reported,
         idle,
         last_height,
-        limits,
-        platform,
+        limits: context.settings.healing,
+        platform: context.settings.platform,
         default_pull_secrets: context.settings.default_pull_secrets.clone(),
     };
-    observed.addresses = Box::pin(address::observe((context, source), node, &observed, &validators)).await?;
+    observed.addresses = Box::pin(address::observe(context, source, node, &observed, &validators)).await?;
     observed.authorization = Box::pin(peering::authorization(context, node, &observed, &validators)).await;
     Ok(observed)
+}
+
+async fn survey_pod(context: &Context, node: &BizraNode) -> Result<Option<Pod>, ReconcileError> {
+    let namespace = node.namespace().unwrap_or_default();
+    let name = survey::name(&node.name_any());
+    let pod: Option<Pod> = reading::if_watched(context, Source::Cache, &namespace, &name, "the pod").await?;
+    Ok(pod.filter(|pod| ownership(&pod.metadata, node) == Ownership::Ours))
+}
+
+fn is_on_trial(
+    context: &Context,
+    node: &BizraNode,
+    network: Option<&Network>,
+    pod: Option<&Pod>,
+    nodes: &[Arc<BizraNode>],
+) -> bool {
+    let Some((network, pod)) = network.zip(pod) else { return false };
+    canary::is_on_trial(network, (node, pod), nodes.iter().map(Arc::as_ref), &context.settings.default_image)
+}
+
+/// The network's other nodes that keep all their blocks. Their PVCs are read only if this node's `claim` is deleted.
+async fn other_keepers(
+    context: &Context,
+    source: Source,
+    node: &BizraNode,
+    nodes: &[Arc<BizraNode>],
+    claim: Option<&PersistentVolumeClaim>,
+) -> Result<Vec<Keeper>, ReconcileError> {
+    let name = node.name_any();
+    let mut keepers = history::keepers(nodes.iter().map(Arc::as_ref).filter(|other| other.name_any() != name));
+    if claim.is_some_and(|claim| claim.metadata.deletion_timestamp.is_some()) {
+        let namespace = node.namespace().unwrap_or_default();
+        let claims: Vec<PersistentVolumeClaim> =
+            reading::of_network(context, source, &namespace, &node.spec.network_ref.name, "the PVCs").await?;
+        mark_deleted_volumes(&mut keepers, &claims);
+    }
+    Ok(keepers)
+}
+
+/// What the poller knows about a node. The fields are those of [`Observed`].
+struct Polled {
+    reported: ReportedStatus,
+    idle: SignedDuration,
+    last_height: Option<u64>,
+}
+
+/// Starts polling the `target`, or stops polling the node if there is none.
+async fn poll(context: &Context, source: Source, key: &ObjectKey, target: Option<ProbeTarget>) -> Polled {
+    let last_height = context.probes.last_height(key);
+    let Some(target) = target else {
+        context.probes.forget(key);
+        let reported = ReportedStatus::Unknown("its container is not running".to_owned());
+        return Polled { reported, idle: SignedDuration::ZERO, last_height };
+    };
+
+    let pod_uid = target.pod_uid.clone();
+    context.probes.start_polling(key.clone(), target);
+    let idle = SignedDuration::try_from(context.probes.idle(key, &pod_uid)).unwrap_or(SignedDuration::MAX);
+    let reported = match source {
+        Source::Cache => context.probes.latest(key, &pod_uid),
+        Source::Live => Box::pin(context.probes.recent(key, &pod_uid)).await,
+    };
+    Polled { reported, idle, last_height }
 }
 
 /// The replaced nodes, and those of the `listed` genesis validators that exceed `spec.validators` and no longer exist.

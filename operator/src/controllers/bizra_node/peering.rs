@@ -43,43 +43,52 @@ pub(super) async fn authorization(
     spec_of(node, observed)?;
     let name = node.name_any();
     let file = observed.config.as_ref().and_then(|config| config.data.as_ref()?.get(config_map::FILE));
-    let mut authorization = file.and_then(|file| config_map::authorization(file));
-    let now = observed.now.as_second().unsigned_abs();
-    let owned = validators.iter().find(|validator| replacement::nodes(validator).any(|node| node == name));
-    let (Some((chain, key)), Some(owned)) = (subject(node, observed), owned) else {
-        return authorization;
+    let current = file.and_then(|file| config_map::authorization(file));
+    let Some((chain, key)) = subject(node, observed) else { return current };
+    let Some(served) = validators.iter().find(|validator| replacement::nodes(validator).any(|node| node == name))
+    else {
+        return current;
     };
-    let valid = authorization
+
+    let now = observed.now.as_second().unsigned_abs();
+    let valid = current
         .as_ref()
         .filter(|current| current.expiry_seconds > now + RENEWAL_SECONDS && current.covers(chain, &key));
     // A generated key never changes, so it is not read again.
-    if (owned.spec.owner.is_some() || !valid.is_some_and(NodeAuthorization::is_short))
-        // The Validator reports a key that cannot be read, or that belongs to another account.
-        && let Ok(Ok(owner)) = validator::observe::owner(context, owned, observed.network.as_ref()).await
-        && valid.is_none_or(|valid| {
-            validator::observe::known_address(owned).is_none_or(|known| known == owner.address())
-                && (valid.owner, valid.signers()) != (owner.address(), owner.signers())
-        })
-    {
-        // Every key signs, because the account's keys cannot be read before the node is admitted.
-        let unsigned = NodeAuthorization::unsigned(owner.address(), now + NodeAuthorization::LIFETIME_SECONDS);
-        authorization =
-            Some(owner.signing_keys().into_iter().fold(unsigned, |signed, by| signed.signed_by(by, chain, &key)));
+    if served.spec.owner.is_none() && valid.is_some_and(NodeAuthorization::is_short) {
+        return current;
     }
-    authorization
+
+    // The Validator reports a key that cannot be read, or that belongs to another account.
+    let Ok(Ok(owner)) = validator::observe::owner(context, served, observed.network.as_ref()).await else {
+        return current;
+    };
+    if let Some(valid) = valid {
+        let is_known_account = validator::observe::known_address(served).is_none_or(|known| known == owner.address());
+        let has_other_keys = valid.owner != owner.address() || valid.signers() != owner.signers();
+        if !(is_known_account && has_other_keys) {
+            return current;
+        }
+    }
+
+    // Every key signs, because the account's keys cannot be read before the node is admitted.
+    let unsigned = NodeAuthorization::unsigned(owner.address(), now + NodeAuthorization::LIFETIME_SECONDS);
+    Some(owner.signing_keys().into_iter().fold(unsigned, |signed, by| signed.signed_by(by, chain, &key)))
 }
 
 /// The genesis hash and the consensus key that an authorization must cover.
 fn subject(node: &BizraNode, observed: &Observed) -> Option<(Digest, [u8; 32])> {
     let file = observed.genesis.as_ref()?.data.as_ref()?.get(genesis::FILE)?;
-    let (volume_id, chain_id) = (observed.claim.as_ref()?.uid()?, &observed.network.as_ref()?.spec.chain_id);
+    let volume_id = observed.claim.as_ref()?.uid()?;
+    let chain_id = &observed.network.as_ref()?.spec.chain_id;
     let key = key_report::consensus_key(node, observed.pod.as_ref(), &volume_id, chain_id)?;
     Some((Digest(decode_hex(&genesis::hash(file))?), key))
 }
 
 /// The address that the node advertises. While its pod is recreated, it keeps the previous one.
 pub(super) fn address(node: &BizraNode, observed: &Observed) -> Option<String> {
-    let (spec, used) = (spec_of(node, observed)?, observed.addresses.used.as_ref()?);
+    let spec = spec_of(node, observed)?;
+    let used = observed.addresses.used.as_ref()?;
     let is_scheduled =
         observed.pod.as_ref().is_some_and(|pod| pod.status.as_ref().is_some_and(|status| status.host_ip.is_some()));
     let previous = || node.status.as_ref()?.peering_address.clone().filter(|_| !is_scheduled);

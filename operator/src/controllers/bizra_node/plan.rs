@@ -125,14 +125,19 @@ impl Plan {
     /// volume (it never shrinks), recording a repair, or creating a pod that may repair its database.
     pub fn needs_live_reads(&self, node: &BizraNode) -> bool {
         let known = node.status.as_ref().and_then(|status| status.repair.as_ref());
-        let is_of_volume = |write: &Write| match write {
-            Write::Create(manifest) => manifest.target.kind() == "PersistentVolumeClaim",
-            write => write.grows_a_volume(),
-        };
-        self.steps.iter().any(|step| step.write.removes() || step.write.adopts() || is_of_volume(&step.write))
-            || self.eviction.as_ref().is_some_and(|(_, authorization)| *authorization != Authorization::Missing)
-            || self.healing.repair.as_ref() != known
-            || (known.is_some() && !self.steps.is_empty())
+        let is_irreversible =
+            |step: &Step| step.write.removes() || step.write.adopts() || creates_or_grows_volume(&step.write);
+        let evicts = self.eviction.as_ref().is_some_and(|(_, authorization)| *authorization != Authorization::Missing);
+        let changes_repair = self.healing.repair.as_ref() != known;
+        let may_execute_repair = known.is_some() && !self.steps.is_empty();
+        self.steps.iter().any(is_irreversible) || evicts || changes_repair || may_execute_repair
+    }
+}
+
+fn creates_or_grows_volume(write: &Write) -> bool {
+    match write {
+        Write::Create(manifest) => manifest.target.kind() == "PersistentVolumeClaim",
+        write => write.grows_a_volume(),
     }
 }
 
@@ -160,6 +165,7 @@ pub fn plan(node: &BizraNode, observed: &Observed, default_image: &ImageSpec) ->
             key_not_in_genesis: false,
         },
     };
+
     planner.run(default_image)?;
     if planted::is(Bug::PodFirst) {
         planner.plan.steps.sort_by_key(|step| step.write.target().kind() != "Pod");
@@ -190,13 +196,14 @@ impl Planner<'_> {
             self.stall(Code::NetworkMissing, format!("Network {network} does not exist in this namespace; create it"));
             return Ok(());
         };
-        if let Some(claim) = &self.observed.claim {
-            let volume_id = claim.uid().unwrap_or_default();
-            if let Some(pod) = &self.observed.pod {
-                self.plan.key = key_report::read(pod, &volume_id, &chain_id);
-            }
+
+        if let Some(claim) = &self.observed.claim
+            && let Some(pod) = &self.observed.pod
+        {
+            self.plan.key = key_report::read(pod, &claim.uid().unwrap_or_default(), &chain_id);
         }
         self.compare_key_with_genesis();
+
         if self.is_network_terminating() {
             self.wait(Code::NetworkTerminating, "the Network is being deleted");
             return Ok(());
@@ -208,22 +215,27 @@ impl Planner<'_> {
         if self.adopt() {
             return Ok(());
         }
+
         if let Some(successor) = self.observed.replaced_by.clone() {
             self.retire_replaced(&successor);
         } else {
             self.workload(&chain_id, default_image)?;
         }
+
         // This is last, so that a rejected Service blocks nothing else.
         self.service()
     }
 
     /// Plans the PVC, the configuration and the pod.
     fn workload(&mut self, chain_id: &str, default_image: &ImageSpec) -> Result<(), ReconcileError> {
-        let (network, defaults) = (self.observed.network.as_ref(), &self.observed.default_pull_secrets);
-        let secrets = pull_secrets::of_node(self.node, network, default_image, defaults);
+        let network = self.observed.network.as_ref();
+        let secrets = pull_secrets::of_node(self.node, network, default_image, &self.observed.default_pull_secrets);
         let Some(volume_id) = self.claim(chain_id, &secrets)? else { return Ok(()) };
         let Some(config) = self.config(&volume_id, &secrets)? else { return Ok(()) };
-        if let (Some(reason), Some(pod)) = (history::last_copy(self.node, self.observed), &self.observed.pod) {
+
+        if let Some(reason) = history::last_copy(self.node, self.observed)
+            && let Some(pod) = &self.observed.pod
+        {
             // The pod is never replaced, but it must learn of the new peer that is to copy its blocks.
             self.touch(pod);
             // A repair that cannot proceed would keep the permit from other nodes.
@@ -269,21 +281,25 @@ impl Planner<'_> {
         self.observed.network.as_ref().map(|network| network.spec.chain_id.clone()).or_else(from_claim)
     }
 
+    /// True if the Network is paused, and this node is one of its own validators or replaces one.
+    fn is_paused_by_network(&self) -> bool {
+        let Some(network) = &self.observed.network else { return false };
+        let is_own = ownership(&self.node.metadata, network) == Ownership::Ours;
+        let replaces_own = pod::annotation(&self.node.metadata, labels::REPLACES)
+            .is_some_and(|original| names::validator_ordinal(&network.name_any(), original).is_some());
+        network.spec.reconciliation == Reconciliation::Paused && (is_own || replaces_own)
+    }
+
     /// If reconciliation is paused, discards the planned writes. The findings are still reported.
     fn pause(&mut self) {
-        let by_network = self.observed.network.as_ref().is_some_and(|network| {
-            network.spec.reconciliation == Reconciliation::Paused
-                && (ownership(&self.node.metadata, network) == Ownership::Ours
-                    || pod::annotation(&self.node.metadata, labels::REPLACES)
-                        .is_some_and(|original| names::validator_ordinal(&network.name_any(), original).is_some()))
-        });
-        let source = match (self.node.spec.reconciliation, by_network) {
+        let source = match (self.node.spec.reconciliation, self.is_paused_by_network()) {
             (Reconciliation::Paused, _) => "spec.reconciliation".to_owned(),
             (Reconciliation::Active, true) => {
                 format!("spec.reconciliation of Network {}", self.node.spec.network_ref.name)
             }
             (Reconciliation::Active, false) => return,
         };
+
         let waiting = self.plan.steps.len() + usize::from(self.plan.eviction.is_some());
         let message =
             format!("{source} is Paused: the operator makes no changes to this node; changes that wait: {waiting}");
@@ -310,6 +326,7 @@ impl Planner<'_> {
                 Reason::new(Code::Hibernating, format!("Network {network} is hibernating: the pod is terminating"))
             }
         };
+
         let has_reason = |status: &BizraNodeStatus| status.conditions.iter().any(|one| one.reason == reason.code);
         let is_reported = planted::is(Bug::HibernationTold) && self.node.status.as_ref().is_some_and(has_reason);
         let pod = self.observed.pod.as_ref().filter(|pod| pod.metadata.deletion_timestamp.is_none());
@@ -372,8 +389,7 @@ impl Planner<'_> {
 
     /// The genesis in this namespace must be the Network's own.
     fn wrong_genesis(&self) -> Option<Reason> {
-        let (network, config_map) = (self.observed.network.as_ref()?, self.observed.genesis.as_ref()?);
-        genesis_of(network, config_map).err()
+        genesis_of(self.observed.network.as_ref()?, self.observed.genesis.as_ref()?).err()
     }
 
     fn compare_key_with_genesis(&mut self) {
@@ -435,117 +451,167 @@ impl Planner<'_> {
         default_image: &ImageSpec,
         inherited_secrets: &[String],
     ) -> Result<(), ReconcileError> {
+        let observed = self.observed;
         let name = self.name.clone();
-        if !self.may_own(self.observed.pod.as_ref().map(|pod| &pod.metadata), "Pod", &name) {
+        if !self.may_own(observed.pod.as_ref().map(|pod| &pod.metadata), "Pod", &name) {
             return Ok(());
         }
-        // A node keeps the default image that its pod was created with, so an operator upgrade restarts no pods.
-        let settled = self
-            .observed
-            .pod
-            .as_ref()
-            .and_then(|pod| pod::annotation(&pod.metadata, labels::DEFAULT_IMAGE).or_else(|| pod::image(pod)));
-        let settled = settled.map(node_builder::parse_image);
+
+        let settled = self.settled_default_image();
         let default_image = settled.as_ref().unwrap_or(default_image);
-        let mut image = node_builder::complete_image(&self.node.spec.template.image, default_image);
-        if let Some((kept, refusal)) = images::substitute(self.node, &self.plan.images, &image) {
-            image = kept;
-            self.plan.refused_image = Some(refusal);
-        }
-        let reference = node_builder::image_reference(&image);
-        let repair = self.repair_for_new_pod();
-        let mut desired = pod::pod(
-            self.node,
-            &self.name,
-            &pod::Inputs {
-                namespace: &self.namespace,
-                chain_id,
-                volume_id,
-                config,
-                image: &image,
-                component: self.component(),
-                history: self.history(),
-                traces_ca: self.observed.network.as_ref().and_then(|network| network.spec.traces_ca.as_deref()),
-                traces: self.observed.network.as_ref().and_then(|network| network.spec.traces_endpoint.as_deref()),
-                restarts: self.observed.network.as_ref().map_or(&[], |network| &network.spec.restarts),
-                buckets: self.buckets(),
-                platform: self.observed.platform,
-                repair,
-            },
-        )?;
+        let image = self.choose_image(default_image);
+        let mut desired = pod::pod(self.node, &self.name, &self.pod_inputs(chain_id, volume_id, config, &image))?;
         pull_secrets::inherit(desired.spec.as_mut(), inherited_secrets);
         self.plan.revision = pod::annotation(&desired.metadata, labels::REVISION).map(str::to_owned);
+
         if self.hibernates() {
             self.hibernate();
             return Ok(());
         }
+
         // An interrupted `kubectl bizra recover` leaves its pod, which may still hold the volume.
-        if let Some(survey) = self.observed.survey_pod.as_ref().filter(|pod| pod.metadata.deletion_timestamp.is_none())
+        if let Some(survey) = &observed.survey_pod
+            && survey.metadata.deletion_timestamp.is_none()
         {
             self.step(Write::delete(survey), None);
         }
-        self.plan.healing = heal::decide(self.node, self.observed);
-        if let (Next::Exhausted, Some(fault)) = (self.plan.healing.next, self.plan.healing.fault.clone()) {
-            self.plan.blocker = Some(Blocker::Stalled(fault));
+        self.diagnose();
+
+        match &observed.pod {
+            None => self.create_pod(desired, &image, default_image),
+            Some(existing) => self.update_pod(existing, desired, &image, inherited_secrets),
         }
-        let is_keyless = |repair: &Repair| repair.cause == RepairCause::KeyRefused;
-        if self.plan.healing.next == Next::Act
-            && let Some(repair) = self.plan.healing.repair.clone().filter(is_keyless)
-            && self.repair_authorization(&repair) == Authorization::Missing
-            && !self.quorum_is_safe()
+    }
+
+    /// The default image that the pod was created with. A node keeps it, so an operator upgrade restarts no pods.
+    fn settled_default_image(&self) -> Option<ImageSpec> {
+        let pod = self.observed.pod.as_ref()?;
+        let reference = pod::annotation(&pod.metadata, labels::DEFAULT_IMAGE).or_else(|| pod::image(pod))?;
+        Some(node_builder::parse_image(reference))
+    }
+
+    /// The image in the spec, or a newer one if that is too old for the node. Records the refusal in the plan.
+    fn choose_image(&mut self, default_image: &ImageSpec) -> ImageSpec {
+        let wanted = node_builder::complete_image(&self.node.spec.template.image, default_image);
+        let Some((kept, refusal)) = images::substitute(self.node, &self.plan.images, &wanted) else { return wanted };
+        self.plan.refused_image = Some(refusal);
+        kept
+    }
+
+    fn pod_inputs<'a>(
+        &'a self,
+        chain_id: &'a str,
+        volume_id: &'a str,
+        config: &'a str,
+        image: &'a ImageSpec,
+    ) -> pod::Inputs<'a> {
+        let network = self.observed.network.as_ref();
+        pod::Inputs {
+            namespace: &self.namespace,
+            chain_id,
+            volume_id,
+            config,
+            image,
+            component: self.component(),
+            history: self.history(),
+            traces_ca: network.and_then(|network| network.spec.traces_ca.as_deref()),
+            traces: network.and_then(|network| network.spec.traces_endpoint.as_deref()),
+            restarts: network.map_or(&[], |network| &network.spec.restarts),
+            buckets: self.buckets(),
+            platform: self.observed.platform,
+            repair: self.repair_for_new_pod(),
+        }
+    }
+
+    /// Decides whether the node needs a repair, and stalls if the operator cannot carry it out.
+    fn diagnose(&mut self) {
+        self.plan.healing = heal::decide(self.node, self.observed);
+        if self.plan.healing.next == Next::Exhausted
+            && let Some(fault) = &self.plan.healing.fault
         {
+            self.plan.blocker = Some(Blocker::Stalled(fault.clone()));
+        }
+
+        let awaits_new_keys = self.due_repair().is_some_and(|(repair, authorization)| {
+            repair.cause == RepairCause::KeyRefused && authorization == Authorization::Missing
+        });
+        if awaits_new_keys && !self.quorum_is_safe() {
             self.stall_without_quorum("the node's keys are missing or refuse to sign");
         }
-        let Some(existing) = &self.observed.pod else {
-            let mut desired = self.with_fewest_containers(desired);
-            let annotations = desired.metadata.annotations.get_or_insert_default();
-            annotations.insert(labels::DEFAULT_IMAGE.to_owned(), node_builder::image_reference(default_image));
-            annotations.insert(labels::IMAGE.to_owned(), reference);
-            if let Some(documents) = self.documents() {
-                annotations.insert(labels::DOCUMENTS.to_owned(), documents);
-            }
-            let message = format!("created pod {name} with PVC {}", names::claim(&name));
-            let has_run = self.node.status.as_ref().is_some_and(|status| status.public_key.is_some());
-            self.step(Write::Create(Manifest::of(&desired)?), has_run.then(|| Reason::new(Code::PodCreated, message)));
-            return Ok(());
-        };
-        let revision = |pod| pod::annotation(pod, labels::REVISION);
-        self.plan.up_to_date = Some(revision(&existing.metadata) == revision(&desired.metadata));
+    }
+
+    /// The repair to execute now, and its authorization.
+    fn due_repair(&self) -> Option<(Repair, Authorization)> {
+        let repair = self.plan.healing.repair.as_ref().filter(|_| self.plan.healing.next == Next::Act)?;
+        Some((repair.clone(), self.repair_authorization(repair)))
+    }
+
+    fn create_pod(&mut self, desired: Pod, image: &ImageSpec, default_image: &ImageSpec) -> Result<(), ReconcileError> {
+        let mut desired = self.with_fewest_containers(desired);
+        let annotations = desired.metadata.annotations.get_or_insert_default();
+        annotations.insert(labels::DEFAULT_IMAGE.to_owned(), node_builder::image_reference(default_image));
+        annotations.insert(labels::IMAGE.to_owned(), node_builder::image_reference(image));
+        if let Some(documents) = self.documents() {
+            annotations.insert(labels::DOCUMENTS.to_owned(), documents);
+        }
+
+        let message = format!("created pod {} with PVC {}", self.name, names::claim(&self.name));
+        let has_run = self.node.status.as_ref().is_some_and(|status| status.public_key.is_some());
+        self.step(Write::Create(Manifest::of(&desired)?), has_run.then(|| Reason::new(Code::PodCreated, message)));
+        Ok(())
+    }
+
+    /// Updates the metadata of the existing pod, and plans its eviction if it is outdated or needs a repair.
+    fn update_pod(
+        &mut self,
+        existing: &Pod,
+        desired: Pod,
+        image: &ImageSpec,
+        inherited_secrets: &[String],
+    ) -> Result<(), ReconcileError> {
+        let is_current = pod::annotation(&existing.metadata, labels::REVISION)
+            == pod::annotation(&desired.metadata, labels::REVISION);
+        self.plan.up_to_date = Some(is_current);
         if existing.metadata.deletion_timestamp.is_some() || self.remove_if_dead(existing, inherited_secrets) {
             return Ok(());
         }
-        self.plan.replacement =
-            (self.plan.up_to_date == Some(false)).then(|| Box::new(self.with_fewest_containers(desired)));
+        self.plan.replacement = (!is_current).then(|| Box::new(self.with_fewest_containers(desired)));
+
         self.touch(existing);
-        if self.plan.up_to_date == Some(true) && pod::image(existing) != Some(&reference) {
+        let reference = node_builder::image_reference(image);
+        if is_current && pod::image(existing) != Some(&reference) {
             // A webhook has rewritten the image of a pod that predates the annotation.
-            self.step(
-                Write::merge_pod(existing, json!({"metadata": {"annotations": {labels::IMAGE: reference}}})),
-                None,
-            );
+            let patch = json!({"metadata": {"annotations": {labels::IMAGE: reference}}});
+            self.step(Write::merge_pod(existing, patch), None);
         }
         self.count_in_budget(existing);
-        let due = match (self.plan.healing.next, &self.plan.healing.repair) {
-            (Next::Act, Some(repair)) => Some((repair.clone(), self.repair_authorization(repair))),
-            _ => None,
-        };
-        if self.plan.up_to_date == Some(false)
-            && !matches!(&due, Some((_, authorization)) if *authorization != Authorization::Missing)
-        {
-            if planted::is(Bug::PermitIgnored) {
-                self.plan.eviction = Some((Write::delete(existing), Authorization::NotNeeded));
-                return Ok(());
-            }
-            let authorization = self.authorization(existing)?;
-            // "Not voting" is true only of the observed pod. Unlike with a permit, no live check follows, so require
-            // that the pod is unchanged.
-            let write = if authorization == Authorization::NotNeeded { Write::evict_unchanged } else { Write::evict };
-            self.plan.eviction = Some((write(existing), authorization));
+
+        let due = self.due_repair();
+        let is_repair_authorized =
+            due.as_ref().is_some_and(|(_, authorization)| *authorization != Authorization::Missing);
+        if !is_current && !is_repair_authorized {
+            self.plan.eviction = Some(self.eviction_for_update(existing)?);
         } else if let Some((repair, authorization)) = due {
             self.plan.eviction = Some((Write::evict(existing), authorization));
             self.plan.repairs = Some(repair);
         }
         Ok(())
+    }
+
+    fn eviction_for_update(&self, existing: &Pod) -> Result<(Write, Authorization), ReconcileError> {
+        if planted::is(Bug::PermitIgnored) {
+            return Ok((Write::delete(existing), Authorization::NotNeeded));
+        }
+
+        let authorization = self.authorization(existing)?;
+        // "Not voting" is true only of the observed pod. Unlike with a permit, no live check follows, so require that
+        // the pod is unchanged.
+        let write = if authorization == Authorization::NotNeeded {
+            Write::evict_unchanged(existing)
+        } else {
+            Write::evict(existing)
+        };
+        Ok((write, authorization))
     }
 
     fn with_fewest_containers(&self, mut pod: Pod) -> Pod {
@@ -598,6 +664,7 @@ impl Planner<'_> {
         if !self.observed.is_full_node(self.node) {
             self.permit_to_repair(repair)?;
         }
+
         let database = match (repair.action, repair.cause) {
             (RepairAction::Restart | RepairAction::NewVolume | RepairAction::NewKeys, _) => pod::DatabaseAction::Keep,
             // Later attempts reset unconditionally: the first may have failed because the corruption marker could not
@@ -607,6 +674,7 @@ impl Planner<'_> {
             }
             (RepairAction::Resync, _) => pod::DatabaseAction::Reset,
         };
+
         let replaces_keys = repair.action == RepairAction::NewKeys;
         // The resync may have been decided before the node became an archive.
         let database = if self.node.spec.template.archive { pod::DatabaseAction::Keep } else { database };
@@ -621,6 +689,7 @@ impl Planner<'_> {
         if quorum::voting_state(self.node, Some(existing), Some(&self.observed.reported)) == VotingState::NotVoting {
             return Ok(Authorization::NotNeeded);
         }
+
         let assigned = revision::of_template(&self.node.spec.template)?;
         let permit = network.status.as_ref().and_then(|status| status.permit.clone());
         let usable = permit.filter(|permit| {

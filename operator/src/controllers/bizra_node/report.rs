@@ -33,6 +33,9 @@ use crate::{
     runtime::WriteError,
 };
 
+/// A pod that still exists this long after its grace period may be on a host that is down.
+const TERMINATION_OVERDUE: SignedDuration = SignedDuration::from_secs(60);
+
 /// Writes the status if it changed; true if the node is ready.
 pub async fn report(
     context: &Context,
@@ -50,6 +53,7 @@ pub async fn report(
     if !changed && (old == new || !context.counters_are_due(&uid)) {
         return Ok(ready);
     }
+
     let mut events = condition_events(&old.conditions, &new.conditions);
     // Startup passes through many routine states, so throttle those writes. Anything unusual is reported immediately.
     let is_routine_startup = old.version.is_none()
@@ -61,12 +65,14 @@ pub async fn report(
     if changed && is_routine_startup && !context.may_report_during_startup(&uid) {
         return Ok(false);
     }
+
     let mut written = node.clone();
     // A new node's first sync is a routine step and needs no Event.
     if old.version.is_none() && (old.conditions.is_empty() || is_startup_step(find(&old.conditions, condition::READY)))
     {
         events.retain(|new_event| new_event.reason != Code::InSync);
     }
+
     let fault =
         |status: &BizraNodeStatus| find(&status.conditions, condition::DEGRADED).map(|found| found.reason.clone());
     let new_fault = fault(&new).filter(|reason| fault(&old).as_ref() != Some(reason));
@@ -109,40 +115,26 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
     let old = node.status.clone().unwrap_or_default();
     let generation = node.metadata.generation.unwrap_or(0);
     let refused = failure.filter(|error| error.is_refusal()).map(refused);
-    let (ready, reason) = match (readiness(node, observed, plan), &refused) {
-        // The API server rejected a write, so the pod or PVC is not being created.
-        ((ready, reason), Some(refused)) if matches!(reason.code, Code::PodMissing | Code::VolumePending) => {
-            (ready, refused.clone())
-        }
-        (unchanged, _) => unchanged,
-    };
+    let (ready, mut reason) = readiness(node, observed, plan);
+    // The API server rejected a write, so the pod or PVC is not being created.
+    if let Some(refused) = &refused
+        && matches!(reason.code, Code::PodMissing | Code::VolumePending)
+    {
+        reason = refused.clone();
+    }
+
     let mut conditions = Conditions::new(&old.conditions, generation, observed.now);
     conditions.set(condition::READY, ready, &reason);
+
     let cause = fence_reason(node, observed);
     let fence = cause.as_ref().map(|cause| fence(cause, observed, &old));
-    let suspended_by = match (&plan.suspension, &fence) {
-        (Some(Suspension::Paused(cause)), _) => Some(cause),
-        (Some(Suspension::Hibernated(cause) | Suspension::Replaced(cause)), _) if observed.pod.is_none() => Some(cause),
-        (None, Some((ConditionStatus::True, cause))) if reason.code == cause.code && plan.steps.is_empty() => {
-            Some(cause)
-        }
-        _ => None,
-    };
+    let suspended_by = active_suspension(plan, observed, fence.as_ref(), &reason);
+
     let stalled = match &plan.blocker {
         Some(Blocker::Stalled(reason)) => Some(reason),
         _ => None,
     };
-    let (up_to_date, why) = match plan.up_to_date {
-        Some(true) => (ConditionStatus::True, Reason::new(Code::RevisionCurrent, "the pod matches the current spec")),
-        Some(false) => (
-            ConditionStatus::False,
-            Reason::new(
-                Code::RevisionPending,
-                "the spec has changed since the pod was created; the pod is recreated when the Network grants a permit",
-            ),
-        ),
-        None => (ConditionStatus::Unknown, Reason::new(Code::PodMissing, "there is no pod")),
-    };
+    let (up_to_date, why) = up_to_date(plan);
     conditions.set_progress(&ReconcileProgress {
         ready: ready == ConditionStatus::True,
         reason: &reason,
@@ -152,24 +144,8 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
         stalled: stalled.or(refused.as_ref()).or(plan.refused_image.as_ref()),
         suspended_by,
     });
-    if let Some(Suspension::Paused(paused)) = &plan.suspension {
-        conditions.set(condition::PAUSED, ConditionStatus::True, paused);
-    }
-    if let Some(successor) = &observed.replaced_by {
-        let message = format!("BizraNode {successor} has replaced this validator because its host was lost");
-        conditions.set(condition::REPLACED, ConditionStatus::True, &Reason::new(Code::HostLost, message));
-    }
-    let withheld = jailings::withheld(node, observed.network.as_ref(), observed.reported.status());
-    let jailed = cause.as_ref().filter(|cause| cause.code == Code::Jailed).or(withheld.as_ref());
-    let of_history = history::fault(node, observed);
-    if let Some(fault) = plan.healing.fault.as_ref().or(jailed).or(of_history.as_ref()) {
-        conditions.set(condition::DEGRADED, ConditionStatus::True, fault);
-    }
-    if let Some((condition_status, reason)) = &fence {
-        conditions.set(condition::FENCED, *condition_status, reason);
-    } else if let Some(withheld) = &withheld {
-        conditions.set(condition::FENCED, ConditionStatus::False, withheld);
-    }
+
+    set_exceptions(&mut conditions, node, observed, plan, cause.as_ref(), fence.as_ref());
     if let Some(destination) = observed.destination(node) {
         let (is_current, reason) = destination.condition(observed.network.as_ref(), &old.conditions, observed.now);
         conditions.set(condition::BACKUP_CURRENT, is_current, &reason);
@@ -178,13 +154,11 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
     set_synced(&mut conditions, &observed.reported);
     conditions.set(condition::UP_TO_DATE, up_to_date, &why);
     if plan.key_not_in_genesis {
+        let message = "the key on the volume does not belong to a genesis validator (a new volume has a new key); the node runs as a full node and does not vote";
         conditions.set(
             condition::KEY_NOT_IN_GENESIS,
             ConditionStatus::True,
-            &Reason::new(
-                Code::KeyNotInGenesis,
-                "the key on the volume does not belong to a genesis validator (a new volume has a new key); the node runs as a full node and does not vote",
-            ),
+            &Reason::new(Code::KeyNotInGenesis, message),
         );
     }
 
@@ -201,6 +175,67 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
         conditions: conditions.finish(),
         waits,
         ..fields(node, observed, plan, old)
+    }
+}
+
+/// The pause, hibernation, replacement or fence in effect. `readiness` is the reason of the `Ready` condition.
+fn active_suspension<'a>(
+    plan: &'a Plan,
+    observed: &Observed,
+    fence: Option<&'a (ConditionStatus, Reason)>,
+    readiness: &Reason,
+) -> Option<&'a Reason> {
+    match (&plan.suspension, fence) {
+        (Some(Suspension::Paused(cause)), _) => Some(cause),
+        (Some(Suspension::Hibernated(cause) | Suspension::Replaced(cause)), _) if observed.pod.is_none() => Some(cause),
+        (None, Some((ConditionStatus::True, cause))) if readiness.code == cause.code && plan.steps.is_empty() => {
+            Some(cause)
+        }
+        _ => None,
+    }
+}
+
+/// The `UpToDate` condition.
+fn up_to_date(plan: &Plan) -> (ConditionStatus, Reason) {
+    match plan.up_to_date {
+        Some(true) => (ConditionStatus::True, Reason::new(Code::RevisionCurrent, "the pod matches the current spec")),
+        Some(false) => {
+            let message =
+                "the spec has changed since the pod was created; the pod is recreated when the Network grants a permit";
+            (ConditionStatus::False, Reason::new(Code::RevisionPending, message))
+        }
+        None => (ConditionStatus::Unknown, Reason::new(Code::PodMissing, "there is no pod")),
+    }
+}
+
+/// Sets `Paused`, `Replaced`, `Degraded` and `Fenced`, which are absent in normal operation.
+fn set_exceptions(
+    conditions: &mut Conditions<'_>,
+    node: &BizraNode,
+    observed: &Observed,
+    plan: &Plan,
+    fence_reason: Option<&Reason>,
+    fence: Option<&(ConditionStatus, Reason)>,
+) {
+    if let Some(Suspension::Paused(paused)) = &plan.suspension {
+        conditions.set(condition::PAUSED, ConditionStatus::True, paused);
+    }
+    if let Some(successor) = &observed.replaced_by {
+        let message = format!("BizraNode {successor} has replaced this validator because its host was lost");
+        conditions.set(condition::REPLACED, ConditionStatus::True, &Reason::new(Code::HostLost, message));
+    }
+
+    let withheld = jailings::withheld(node, observed.network.as_ref(), observed.reported.status());
+    let jailed = fence_reason.filter(|reason| reason.code == Code::Jailed).or(withheld.as_ref());
+    let of_history = history::fault(node, observed);
+    if let Some(fault) = plan.healing.fault.as_ref().or(jailed).or(of_history.as_ref()) {
+        conditions.set(condition::DEGRADED, ConditionStatus::True, fault);
+    }
+
+    if let Some((condition_status, reason)) = fence {
+        conditions.set(condition::FENCED, *condition_status, reason);
+    } else if let Some(withheld) = &withheld {
+        conditions.set(condition::FENCED, ConditionStatus::False, withheld);
     }
 }
 
@@ -325,6 +360,7 @@ fn readiness(node: &BizraNode, observed: &Observed, plan: &Plan) -> (ConditionSt
         }
         (None, Some(Suspension::Paused(_)) | None) => {}
     }
+
     let Some(pod) = &observed.pod else {
         let what = match plan.suspension {
             None => "the pod is being created",
@@ -341,6 +377,7 @@ fn readiness(node: &BizraNode, observed: &Observed, plan: &Plan) -> (ConditionSt
     if let Some(reason) = pod_failure(pod) {
         return (ConditionStatus::False, with_host(reason, pod));
     }
+
     match &observed.reported {
         ReportedStatus::Unasked => {
             (ConditionStatus::Unknown, Reason::new(Code::Unasked, "the node has not been polled yet"))
@@ -363,7 +400,7 @@ fn with_host(reason: Reason, pod: &Pod) -> Reason {
 
 fn terminating(pod: &Pod, now: Timestamp) -> String {
     let due = pod.metadata.deletion_timestamp.as_ref().map_or(now, |time| time.0);
-    if now.duration_since(due) > SignedDuration::from_secs(60) {
+    if now.duration_since(due) > TERMINATION_OVERDUE {
         let host = hosts::host(pod);
         // Use a timestamp, not a duration, so that the message does not change on every reconcile.
         format!(
@@ -386,6 +423,7 @@ fn reported_readiness(
     if plan.genesis_hash.as_ref().is_some_and(|hash| *hash != polled.genesis_hash) {
         return not_ready(Code::WrongGenesis, "the node's genesis differs from the network's genesis");
     }
+
     match polled.signing_state() {
         SigningState::Refused => {
             return not_ready(
@@ -410,6 +448,7 @@ fn reported_readiness(
         }
         SigningState::Allowed | SigningState::NotAValidator | SigningState::Unspecified => {}
     }
+
     match polled.sync_state() {
         _ if polled.unavailable_height > 0 => (ConditionStatus::False, history::unavailable(polled)),
         _ if polled.freshness() == Freshness::Unconfirmed => (ConditionStatus::False, unconfirmed()),
@@ -447,6 +486,7 @@ fn pod_failure(pod: &Pod) -> Option<Reason> {
         let message = condition.message.clone().unwrap_or_default();
         return Some(Reason::new(Code::Unschedulable, format!("the pod cannot be scheduled: {message}")));
     }
+
     let empty = Vec::new();
     let init = status.and_then(|status| status.init_container_statuses.as_ref()).unwrap_or(&empty);
     let main = status.and_then(|status| status.container_statuses.as_ref()).unwrap_or(&empty);
@@ -468,6 +508,7 @@ fn pod_failure(pod: &Pod) -> Option<Reason> {
             // An injected sidecar never finishes.
             _ => continue,
         };
+
         let Some(container) = named(init, name) else {
             return Some(Reason::new(Code::PodPending, "the pod is waiting for its host and volume"));
         };
@@ -483,6 +524,7 @@ fn pod_failure(pod: &Pod) -> Option<Reason> {
             return Some(unfinished);
         }
     }
+
     match named(main, pod::NODE_CONTAINER) {
         None => Some(Reason::new(Code::PodPending, "the container is about to start")),
         Some(container) => container_failure(&container).or_else(|| {
@@ -502,11 +544,13 @@ fn container_failure(container: &ContainerStatus) -> Option<Reason> {
     if let Some(terminated) = state.terminated.as_ref().filter(|terminated| terminated.exit_code != 0) {
         return Some(termination::reason(&container.name, terminated));
     }
+
     let waiting = state.waiting.as_ref()?;
     let code = waiting.reason.clone().unwrap_or_default();
     if matches!(code.as_str(), "" | "PodInitializing" | "ContainerCreating") {
         return None;
     }
+
     let before = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());
     Some(match before.filter(|before| before.exit_code != 0) {
         Some(before) => termination::reason(&container.name, before),

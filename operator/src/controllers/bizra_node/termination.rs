@@ -23,7 +23,8 @@ pub(super) fn is(termination: &Reason, reason: ExitReason) -> bool {
 
 /// The reason and message from a stopped node's termination message, or else from its exit code.
 pub fn reason(container: &str, terminated: &ContainerStateTerminated) -> Reason {
-    let (code, text) = (terminated.exit_code, terminated.message.as_deref().unwrap_or_default());
+    let code = terminated.exit_code;
+    let text = terminated.message.as_deref().unwrap_or_default();
     if code == i32::from(DatabaseTooNew::CODE) {
         let document = serde_json::from_str::<serde_json::Value>(text).unwrap_or_default();
         return Reason::new(Code::DatabaseTooNew, document["message"].as_str().unwrap_or(text));

@@ -2,15 +2,15 @@
 
 use bizra_proto::{
     PEERS_MAX,
-    configuration::{ARCHIVES_FILE, BACKUPS_FILE},
+    configuration::{ARCHIVES_FILE, BACKUPS_FILE, PeeringConfiguration},
     peering_limits::PEERING_LIMITS_FILE,
 };
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use serde_json::json;
 
 use super::{Planner, file};
 use crate::{
-    api::{Code, Signing},
+    api::{Code, Network, Signing},
     controllers::{
         ReconcileError,
         bizra_node::{history, peering},
@@ -33,41 +33,32 @@ impl Planner<'_> {
         volume_id: &str,
         inherited_secrets: &[String],
     ) -> Result<Option<String>, ReconcileError> {
-        let Some(network) = &self.observed.network else {
-            let existing = self.observed.config.as_ref().and_then(|config| config.data.as_ref());
-            let existing = existing.and_then(|data| data.get(config_map::FILE)).map(|file| config_map::pod_part(file));
-            if existing.is_none() {
-                self.stall(
-                    Code::NetworkMissing,
-                    "the Network and the node's ConfigMap are both missing; recreate the Network",
-                );
-            }
-            return Ok(existing);
-        };
-        if !self.may_own(
-            self.observed.config.as_ref().map(|config| &config.metadata),
-            "ConfigMap",
-            &names::config(&self.name),
-        ) {
+        let Some(network) = &self.observed.network else { return Ok(self.existing_config()) };
+        let live = self.observed.config.as_ref();
+        if !self.may_own(live.map(|live| &live.metadata), "ConfigMap", &names::config(&self.name)) {
             return Ok(None);
         }
+
         let validators = validator_names(network, self.observed.genesis.as_ref());
         let network_name = &self.node.spec.network_ref.name;
         let followers = &self.observed.followers;
-        let (known, more) = followers.split_at(followers.len().min(PEERS_MAX.saturating_sub(validators.len())));
+        let (known, excess) = followers.split_at(followers.len().min(PEERS_MAX.saturating_sub(validators.len())));
         let is_validator = self.is_of_network();
-        if !is_validator && more.contains(&self.name) {
-            let (capacity, count) = (known.len(), followers.len());
+        if !is_validator && excess.contains(&self.name) {
+            let capacity = known.len();
+            let count = followers.len();
             self.stall(
                 Code::NetworkFull,
                 format!("the validators of Network {network_name} accept at most {capacity} full nodes, but there are {count}; delete the nodes that you do not need"),
             );
             return Ok(None);
         }
+
         let archive = self.node.spec.template.archive;
         let archives = self.observed.keepers.iter().filter(|keeper| keeper.is_archive && known.contains(&keeper.name));
         let mut archives: Vec<String> = archives.map(|keeper| keeper.name.clone()).collect();
         archives.sort_unstable();
+
         // Validators and archives are peers of every node. Which validators the genesis names makes no difference,
         // because all of those may have been replaced.
         let peering = peering::configuration(self.node, self.observed);
@@ -83,21 +74,12 @@ impl Planner<'_> {
             upstreams: &upstreams,
             replaced: &self.observed.replaced,
         };
-        let polled = self.observed.reported.status();
-        let signing = match jailings::fence(self.node, Some(network), polled) {
-            Some(_) => Signing::Fenced,
-            None => Signing::Allowed,
-        };
-        let settings = NodeSettings {
-            signing,
-            allowed_origins: &network.spec.service.allowed_origins,
-            retention: history::retention(self.node, self.observed),
-            archive,
-            peering: peering.as_ref(),
-        };
+
+        let settings = self.settings(network, peering.as_ref());
         let text = config_map::node_file(&self.name, &self.namespace, network_name, volume_id, neighbors, settings)
             .map_err(|error| ReconcileError::Build(error.to_string()))?;
         let pod_part = config_map::pod_part(&text);
+
         let mut backups = self.observed.backups.clone();
         backups.retain(|name| followers.contains(name) && !self.observed.voters.contains(name) && *name != self.name);
         backups.sort_unstable();
@@ -105,15 +87,43 @@ impl Planner<'_> {
         // An apply removes only a key that an apply has set. A list from the `ConfigMap`'s creation is emptied first.
         let mut lists = vec![(ARCHIVES_FILE, archives), (BACKUPS_FILE, backups), (PEERING_LIMITS_FILE, limits)];
         lists.retain(|(file, names)| !names.is_empty() || self.listed(file).is_some_and(|listed| !listed.is_empty()));
-        let mut desired = config_map::config(self.node, &self.name, &self.namespace, text, &lists);
-        pull_secrets::record(&mut desired, self.observed.config.as_ref(), inherited_secrets);
-        if self.observed.config.is_none() {
+        self.write_config(config_map::config(self.node, &self.name, &self.namespace, text, &lists), inherited_secrets)?;
+        Ok(Some(pod_part))
+    }
+
+    fn settings<'a>(&'a self, network: &'a Network, peering: Option<&'a PeeringConfiguration>) -> NodeSettings<'a> {
+        let fence = jailings::fence(self.node, Some(network), self.observed.reported.status());
+        NodeSettings {
+            signing: if fence.is_some() { Signing::Fenced } else { Signing::Allowed },
+            allowed_origins: &network.spec.service.allowed_origins,
+            retention: history::retention(self.node, self.observed),
+            archive: self.node.spec.template.archive,
+            peering,
+        }
+    }
+
+    /// The part of the existing configuration that the pod depends on, for a node without a Network.
+    fn existing_config(&mut self) -> Option<String> {
+        let existing = self.listed(config_map::FILE).map(config_map::pod_part);
+        if existing.is_none() {
+            self.stall(
+                Code::NetworkMissing,
+                "the Network and the node's ConfigMap are both missing; recreate the Network",
+            );
+        }
+        existing
+    }
+
+    fn write_config(&mut self, mut desired: ConfigMap, inherited_secrets: &[String]) -> Result<(), ReconcileError> {
+        let live = self.observed.config.as_ref();
+        pull_secrets::record(&mut desired, live, inherited_secrets);
+        if live.is_none() {
             // Use create, which detects an unrelated `ConfigMap` with this name. The cache would not contain one.
             self.step(Write::Create(Manifest::of(&desired)?.stamped()), None);
-        } else if let Some(write) = needs_apply(self.observed.config.as_ref(), &desired)? {
+        } else if let Some(write) = needs_apply(live, &desired)? {
             self.step(write, None);
         }
-        Ok(Some(pod_part))
+        Ok(())
     }
 
     /// A file in the node's `ConfigMap`.
@@ -144,6 +154,7 @@ impl Planner<'_> {
             .into_iter()
             .filter_map(|key| certificates?.get(key));
         let genesis = self.observed.genesis.as_ref().and_then(file);
+
         // Include only the configuration that is reloaded without a restart, and only once it is written. Otherwise the
         // kubelet would refresh the mount too early.
         let config = self.observed.config.as_ref().and_then(|config| config.data.as_ref()?.get(config_map::FILE));
@@ -152,6 +163,7 @@ impl Planner<'_> {
         if is_waiting && fence.is_none() {
             return None;
         }
+
         let parts = genesis.into_iter().chain(certificates.map(String::as_str)).chain(fence).chain(followers);
         let parts: Vec<&str> =
             parts.chain(self.listed(ARCHIVES_FILE)).chain(self.listed(PEERING_LIMITS_FILE)).collect();

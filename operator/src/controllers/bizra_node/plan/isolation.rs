@@ -20,6 +20,7 @@ impl Planner<'_> {
         if self.has_power() || (is_designated && observed.genesis.is_some()) {
             return;
         }
+
         let planned = self.plan.steps.len();
         self.plan.steps.retain(|step| !matches!(&step.write, Write::Create(new) if new.target.kind() == "Pod"));
         let is_withheld = self.plan.eviction.take().is_some() || self.plan.steps.len() < planned;

@@ -17,10 +17,12 @@ use crate::{
 impl Planner<'_> {
     /// Plans the Service. A node without a Network keeps the one that it has.
     pub(super) fn service(&mut self) -> Result<(), ReconcileError> {
-        let (node, observed) = (self.node, self.observed);
+        let node = self.node;
+        let observed = self.observed;
         if observed.network.is_none() {
             return Ok(());
         }
+
         // An existing Service may still select the pod by its name, and must not lose it.
         if let Some(write) = self.relabeling() {
             self.step(write, None);
@@ -29,8 +31,9 @@ impl Planner<'_> {
         for service in &observed.addresses.obsolete {
             self.step(Write::delete(service), None);
         }
-        let used = observed.addresses.used.as_ref().filter(|used| used.is_writer);
-        let (Some(used), Some(spec)) = (used, peering::spec_of(node, observed)) else { return Ok(()) };
+
+        let Some(used) = observed.addresses.used.as_ref().filter(|used| used.is_writer) else { return Ok(()) };
+        let Some(spec) = peering::spec_of(node, observed) else { return Ok(()) };
         let desired = resources::peering::service(&used.name, node, used.validator.as_ref(), spec);
         let foreign = used.service.as_ref().filter(|live| {
             address::writer(live).is_none() || live.labels().get(labels::NETWORK) != Some(&node.spec.network_ref.name)

@@ -34,7 +34,8 @@ fn immutable_settings(storage: &StorageSpec) -> String {
 
 /// True if the PVC neither has nor awaits existing data, and was created from other settings.
 fn is_empty_and_outdated(existing: &PersistentVolumeClaim, storage: &StorageSpec) -> bool {
-    let (Some(spec), Some(status)) = (&existing.spec, &existing.status) else { return false };
+    let Some(spec) = &existing.spec else { return false };
+    let Some(status) = &existing.status else { return false };
     let has_source = spec.volume_name.is_some()
         || spec.selector.is_some()
         || spec.data_source.is_some()
@@ -49,37 +50,12 @@ fn is_empty_and_outdated(existing: &PersistentVolumeClaim, storage: &StorageSpec
 impl Planner<'_> {
     /// The PVC's UID, if the node may use the volume.
     pub(super) fn claim(&mut self, chain_id: &str, secrets: &[String]) -> Result<Option<String>, ReconcileError> {
-        let network = self.node.spec.network_ref.name.clone();
-        let storage = &self.node.spec.template.storage;
         let Some(existing) = &self.observed.claim else {
-            if self.observed.network.is_none() {
-                self.stall(
-                    Code::NetworkMissing,
-                    format!("Network {network} and the node's PVC are both missing; recreate the Network"),
-                );
-                return Ok(None);
-            }
-            if self.plan.genesis_hash.is_none() && !self.is_of_network() {
-                self.wait(Code::WaitingForGenesis, format!("Network {network} has no genesis yet"));
-                return Ok(None);
-            }
-            let mut claim = claim::claim(&self.name, &self.namespace, &network, chain_id, storage);
-            claim.annotations_mut().insert(labels::ASKED_STORAGE.to_owned(), immutable_settings(storage));
-            if let Some(hash) = &self.plan.genesis_hash {
-                claim::set_genesis(&mut claim, hash);
-            }
-            if planted::is(Bug::VolumeOwned) {
-                claim.metadata.owner_references = Some(vec![controlled_by(self.node)]);
-            }
-            // Emit an Event only for an empty replacement volume, not for the first one.
-            let had_volume = self.node.status.as_ref().is_some_and(|status| status.volume_id.is_some());
-            let message = format!("created PVC {} with a new volume", names::claim(&self.name));
-            let event = had_volume.then(|| Reason::new(Code::VolumeClaimCreated, message));
-            // Everything else depends on the UID of the new PVC, so it waits for the next reconcile.
-            self.step(Write::Create(Manifest::of(&claim)?), event);
-            self.wait(Code::VolumePending, "the PVC is being created");
+            self.create_claim(chain_id)?;
             return Ok(None);
         };
+
+        let network = self.node.spec.network_ref.name.clone();
         let label = |key| pod::label(&existing.metadata, key);
         if label(labels::NETWORK) != Some(&network) || label(labels::NODE) != Some(&self.name) {
             self.stall(
@@ -98,6 +74,7 @@ impl Planner<'_> {
         if self.recreate_unbound(existing) {
             return Ok(None);
         }
+
         let is_unusable = existing.metadata.deletion_timestamp.is_some() || claim::is_lost(existing);
         if is_unusable && history::last_copy(self.node, self.observed).is_none() {
             self.replace_volume(existing);
@@ -112,8 +89,44 @@ impl Planner<'_> {
             }
             return Ok(None);
         }
+
         self.label_with_genesis(existing);
         Ok(existing.uid())
+    }
+
+    fn create_claim(&mut self, chain_id: &str) -> Result<(), ReconcileError> {
+        let network = &self.node.spec.network_ref.name;
+        if self.observed.network.is_none() {
+            self.stall(
+                Code::NetworkMissing,
+                format!("Network {network} and the node's PVC are both missing; recreate the Network"),
+            );
+            return Ok(());
+        }
+        if self.plan.genesis_hash.is_none() && !self.is_of_network() {
+            self.wait(Code::WaitingForGenesis, format!("Network {network} has no genesis yet"));
+            return Ok(());
+        }
+
+        let storage = &self.node.spec.template.storage;
+        let mut claim = claim::claim(&self.name, &self.namespace, network, chain_id, storage);
+        claim.annotations_mut().insert(labels::ASKED_STORAGE.to_owned(), immutable_settings(storage));
+        if let Some(hash) = &self.plan.genesis_hash {
+            claim::set_genesis(&mut claim, hash);
+        }
+        if planted::is(Bug::VolumeOwned) {
+            claim.metadata.owner_references = Some(vec![controlled_by(self.node)]);
+        }
+
+        // Emit an Event only for an empty replacement volume, not for the first one.
+        let had_volume = self.node.status.as_ref().is_some_and(|status| status.volume_id.is_some());
+        let message = format!("created PVC {} with a new volume", names::claim(&self.name));
+        let event = had_volume.then(|| Reason::new(Code::VolumeClaimCreated, message));
+        self.step(Write::Create(Manifest::of(&claim)?), event);
+
+        // Everything else depends on the UID of the new PVC, so it waits for the next reconcile.
+        self.wait(Code::VolumePending, "the PVC is being created");
+        Ok(())
     }
 
     /// Records a validator's default image once the node runs, for a Network that is deleted and applied again.
@@ -142,6 +155,7 @@ impl Planner<'_> {
         if !is_outdated || is_in_use || self.observed.network.is_none() {
             return false;
         }
+
         // The pod is built for the UID of its PVC.
         if let Some(pod) = pod.filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
             self.step(Write::delete(pod), None);
@@ -166,6 +180,7 @@ impl Planner<'_> {
             self.replace_validators_volume(existing, key_rotator);
             return;
         }
+
         let is_replaceable = self.observed.is_full_node(self.node) || (is_terminating && self.is_failed_pool_node());
         if !is_replaceable {
             if is_terminating {
@@ -185,6 +200,7 @@ impl Planner<'_> {
             self.stall(Code::VolumeLost, format!("PVC {name} has lost its volume, which may return; {refusal}"));
             return;
         }
+
         let pod = self.observed.pod.as_ref().filter(|pod| pod.metadata.deletion_timestamp.is_none());
         if let Some(pod) = pod.filter(|pod| ownership(&pod.metadata, self.node) == Ownership::Ours) {
             let event = Reason::new(Code::VolumeReplaced, format!("deleting pod {}: its volume is lost", self.name));
@@ -203,8 +219,8 @@ impl Planner<'_> {
     /// True for a pool node that has not started with an image that its spec no longer has, and whose blocks are not
     /// needed. It never reports that it has no power, because no new pod can mount a deleted PVC.
     fn is_failed_pool_node(&self) -> bool {
-        let (observed, template) = (self.observed, &self.node.spec.template);
-        let wanted = image_reference(&template.image);
+        let observed = self.observed;
+        let wanted = image_reference(&self.node.spec.template.image);
         let stopped = observed.pod.as_ref().filter(|pod| !quorum::container_runs(pod));
         stopped.and_then(pod::image).is_some_and(|image| image != wanted)
             && self.node.labels().contains_key(labels::POOL)
@@ -222,6 +238,7 @@ impl Planner<'_> {
         let code = if is_terminating { Code::VolumeTerminating } else { Code::VolumeLost };
         let what = if is_terminating { "was deleted" } else { "has lost its volume" };
         let next = format!("the node gets a new volume and a new key, and Validator {key_rotator} rotates to that key");
+
         let Some(pod) = &self.observed.pod else {
             if is_terminating {
                 self.wait(code, format!("PVC {name} {what} and is terminating; {next}"));
@@ -234,10 +251,12 @@ impl Planner<'_> {
             }
             return;
         };
+
         if pod.metadata.deletion_timestamp.is_some() || ownership(&pod.metadata, self.node) != Ownership::Ours {
             self.wait(code, format!("PVC {name} {what}; once the pod has terminated, {next}"));
             return;
         }
+
         let uid = pod.uid().unwrap_or_default();
         let known = self.plan.healing.repair.clone();
         let known = known.filter(|known| known.cause == RepairCause::VolumeLost && known.pod_uid == uid);
@@ -247,6 +266,7 @@ impl Planner<'_> {
             self.wait(code, format!("PVC {name} {what}; {next}"));
             return;
         };
+
         let authorization = self.repair_authorization(&repair);
         if authorization == Authorization::Missing && !self.quorum_is_safe() && !quorum::container_runs(pod) {
             self.stall_without_quorum(&format!("PVC {name} {what}"));
@@ -297,6 +317,7 @@ impl Planner<'_> {
     pub(super) fn grow(&mut self) {
         let may_grow = self.plan.blocker.is_none() && self.observed.replaced_by.is_none();
         let Some(existing) = self.observed.claim.as_ref().filter(|_| may_grow) else { return };
+
         let usage = self.usage();
         let next = match growth::decide(existing, &self.node.spec.template.storage, usage, self.observed.now) {
             Growth::Enough => return,
@@ -327,6 +348,7 @@ impl Planner<'_> {
                     .to_owned()
             }
         };
+
         let fault = match usage.shortage {
             Shortage::Full => {
                 Reason::new(Code::VolumeFull, format!("the node stopped because its volume is full; {next}"))
@@ -340,6 +362,7 @@ impl Planner<'_> {
             }
             Shortage::Imminent | Shortage::None => return,
         };
+
         // Other faults take precedence, except a crash loop, which the full volume explains.
         if self.plan.healing.fault.as_ref().is_none_or(|known| known.code == Code::CrashLoop) {
             self.plan.healing.fault = Some(fault);
