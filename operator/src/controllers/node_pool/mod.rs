@@ -32,10 +32,12 @@ pub async fn reconcile(pool: Arc<NodePool>, context: Arc<Context>) -> Result<Act
         context.forget(&uid);
         return Ok(Action::await_change());
     };
+
     if pool.metadata.deletion_timestamp.is_some() {
         // The garbage collector deletes the nodes. Their volumes have no owner and are kept.
         return Ok(Action::await_change());
     }
+
     if planted::is(Bug::StatusFirst) {
         let observed_generation = pool.status.as_ref().map(|status| status.observed_generation);
         if observed_generation == pool.metadata.generation {
@@ -44,10 +46,12 @@ pub async fn reconcile(pool: Arc<NodePool>, context: Arc<Context>) -> Result<Act
             report::report(&context, &pool, &observed, &plan, Ok(&())).await?;
         }
     }
+
     let outcome = act::act(&context, &pool, &plan.steps).await;
     let ready = report::report(&context, &pool, &observed, &plan, outcome.as_ref()).await?;
     outcome?;
     context.succeeded(&uid);
+
     let wait =
         if ready { context.settings.status_interval } else { REQUEUE_NOT_READY.min(context.settings.status_interval) };
     Ok(Action::requeue(super::context::jittered(wait, &uid)))

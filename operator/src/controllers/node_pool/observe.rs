@@ -54,10 +54,12 @@ pub async fn pool(context: &Context, source: Source, pool: &NodePool) -> Result<
 
 /// Reads all inputs to the plan.
 pub async fn observe(context: &Context, source: Source, pool: &NodePool) -> Result<Observed, ReconcileError> {
-    let (namespace, name) = (pool.namespace().unwrap_or_default(), pool.name_any());
+    let namespace = pool.namespace().unwrap_or_default();
+    let name = pool.name_any();
     let of = &pool.spec.network_ref.name;
     let network: Option<Network> = reading::one(context, source, &namespace, of, "the Network").await?;
     let nodes: Vec<BizraNode> = reading::of_network(context, source, &namespace, of, "the BizraNodes").await?;
+
     let mut pods: Vec<Pod> = reading::of_network(context, source, &namespace, of, "the pods").await?;
     pods.retain(|pod| pod::label(&pod.metadata, labels::POOL) == Some(&name));
     let statuses = pods
@@ -67,6 +69,7 @@ pub async fn observe(context: &Context, source: Source, pool: &NodePool) -> Resu
             (pod.name_any(), context.probes.latest(&key, &pod.uid().unwrap_or_default()))
         })
         .collect();
+
     let budget = reading::one(context, source, &namespace, &names::pool_budget(&name), "the disruption budget").await?;
     let first = names::validator(of, 0);
     let is_of_node = |claim: &str| {
@@ -75,8 +78,10 @@ pub async fn observe(context: &Context, source: Source, pool: &NodePool) -> Resu
     };
     let place = (namespace.as_str(), of.as_str());
     let claims = reading::some_of_network(context, source, place, "the PVCs", is_of_node).await?;
+
     let keepers = history::keepers(nodes.iter());
     let mut observed = Observed { now: Timestamp::now(), network, nodes, keepers, pods, claims, budget, statuses };
+
     let wanted = roster::names(pool, &observed);
     let matters = |node: &BizraNode, network: Option<&Network>| {
         let is_of_network = || network.is_some_and(|network| ownership(&node.metadata, network) == Ownership::Ours);
@@ -85,6 +90,7 @@ pub async fn observe(context: &Context, source: Source, pool: &NodePool) -> Resu
         is_of_pool || wanted.contains(&node.name_any()) || is_of_network()
     };
     observed.nodes.retain(|node| matters(node, observed.network.as_ref()));
+
     for name in &wanted {
         if observed.nodes.iter().all(|node| node.name_any() != *name) {
             observed.nodes.extend(reading::one(context, source, &namespace, name, "the BizraNodes").await?);

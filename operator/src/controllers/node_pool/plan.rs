@@ -23,6 +23,7 @@ use crate::{
     domain::{
         conditions::{Reason, find, is_true},
         history::{self, Keeper},
+        hosts::Loss,
         ownership::{Ownership, adopting, adoption, ownership},
         quorum, rollout,
     },
@@ -75,6 +76,7 @@ pub fn plan(pool: &NodePool, observed: &Observed, default_image: &ImageSpec) -> 
         plan: Plan::default(),
         held_back: 0,
     };
+
     if pool.metadata.deletion_timestamp.is_none() {
         planner.run(default_image)?;
         planner.pause();
@@ -141,6 +143,35 @@ fn is_last_source(keeper: &Keeper, keepers: &[&Keeper]) -> bool {
     keeper.has_last_copy(&copies)
 }
 
+fn hibernation(network: &str, pods: &[Pod]) -> Reason {
+    if pods.is_empty() {
+        Reason::new(
+            Code::Hibernated,
+            format!("Network {network} is hibernated: the pods are deleted and the volumes are kept"),
+        )
+    } else {
+        Reason::new(Code::Hibernating, format!("Network {network} is hibernating: the pods are terminating"))
+    }
+}
+
+/// The writes that delete a node, after its PVC records whether the node was lost or surplus.
+fn removal(member: &Member<'_>, loss: Option<&Loss>, observed: &Observed) -> Vec<Step> {
+    let name = &member.name;
+    let claim = names::claim(name);
+    let (mark, event) = if let Some(loss) = loss {
+        let message =
+            format!("deleted BizraNode {name}: {}; a new node replaces it, and its PVC {claim} is kept", loss.what);
+        (roster::mark(observed, name, Some(loss)), Reason::new(Code::NodeReplaced, message))
+    } else {
+        let message = format!("deleted BizraNode {name}; its PVC {claim} is kept");
+        (roster::mark_surplus(observed, name, true), Reason::new(Code::NodeRemoved, message))
+    };
+
+    let mut steps: Vec<Step> = mark.map(|write| Step { write, event: None }).into_iter().collect();
+    steps.push(Step { write: Write::delete(member.node), event: Some(event) });
+    steps
+}
+
 struct Planner<'a> {
     pool: &'a NodePool,
     observed: &'a Observed,
@@ -171,25 +202,18 @@ impl<'a> Planner<'a> {
             self.wait(Code::NetworkTerminating, "the Network is being deleted".to_owned());
             return Ok(());
         }
+
         if network.spec.activity == Activity::Hibernated {
-            let network = network.name_any();
-            self.plan.hibernated = Some(match self.observed.pods.len() {
-                0 => Reason::new(
-                    Code::Hibernated,
-                    format!("Network {network} is hibernated: the pods are deleted and the volumes are kept"),
-                ),
-                _ => Reason::new(
-                    Code::Hibernating,
-                    format!("Network {network} is hibernating: the pods are terminating"),
-                ),
-            });
+            self.plan.hibernated = Some(hibernation(&network.name_any(), &self.observed.pods));
         }
+
         self.adopt();
         if !self.plan.steps.is_empty() {
             // Every other decision depends on which nodes are ours, so it waits for the next reconcile.
             self.plan.waiting = Some(adopting());
             return Ok(());
         }
+
         let default_image = self.default_image(network, default_image);
         let members = self.members()?;
         let rollout = self.rollout(network, &members, &default_image)?;
@@ -198,6 +222,7 @@ impl<'a> Planner<'a> {
         if let Some(refusal) = members.iter().find_map(|member| images::refusal(member.node, &rollout.wanted.image)) {
             self.stall(refusal.code, refusal.message);
         }
+
         let to_update = self.nodes_to_update(&members, &rollout);
         let names = roster::names(self.pool, self.observed);
         if let Some(fault) = history::fault_among(members.iter().map(|member| member.node))
@@ -205,6 +230,7 @@ impl<'a> Planner<'a> {
         {
             self.plan.stalled = Some(fault);
         }
+
         let (removals, kept) = self.remove(&members, &names);
         // A lost node that is kept still gets the template, because a corrected one may let it run again.
         for name in names.iter().chain(&kept) {
@@ -220,6 +246,7 @@ impl<'a> Planner<'a> {
             self.held_back += usize::from(template != rollout.wanted);
             self.node(name, template, &default_image)?;
         }
+
         self.plan.steps.extend(removals);
         self.budget(&names)
     }
@@ -314,10 +341,12 @@ impl<'a> Planner<'a> {
             self.wait(Code::NodeTerminating, format!("BizraNode {name} is terminating and will be recreated"));
             return Ok(());
         }
+
         // The node may have returned between the marking of its PVC and its deletion.
         let unmark =
             roster::mark(self.observed, name, None).or_else(|| roster::mark_surplus(self.observed, name, false));
         self.plan.steps.extend(unmark.map(|write| Step { write, event: None }));
+
         let desired = node_builder::member(self.pool, &self.name, &self.namespace, name, template, default_image)?;
         if let Some(write) = needs_apply(live, &desired)? {
             let event = live.is_none().then(|| Reason::new(Code::NodeCreated, format!("created BizraNode {name}")));
@@ -331,23 +360,29 @@ impl<'a> Planner<'a> {
     /// spec asks for no nodes at all. A lost node is kept until its replacement has blocks. Returns the writes, and the
     /// names of the lost nodes that are kept.
     fn remove(&mut self, members: &[Member<'_>], wanted: &[String]) -> (Vec<Step>, Vec<String>) {
-        let (observed, mut steps, mut kept) = (self.observed, Vec::new(), Vec::new());
+        let observed = self.observed;
         // After a restore, the lost node's volume may hold the only chain, although the node has never reported it.
         let has_blocks = |node: &BizraNode| node.status.as_ref().and_then(|status| status.height) > Some(0);
         let pending = wanted.iter().find(|name| !named(&observed.nodes, name).is_some_and(has_blocks));
         let mut extra: Vec<&Member<'_>> = members.iter().filter(|member| !wanted.contains(&member.name)).collect();
         extra.sort_by_key(|member| Reverse(member.ordinal));
-        let mut remaining: Vec<&Keeper> = self.observed.keepers.iter().collect();
+
+        let mut steps = Vec::new();
+        let mut kept = Vec::new();
+        let mut remaining: Vec<&Keeper> = observed.keepers.iter().collect();
         for member in extra {
             let name = &member.name;
             let loss = roster::lost(self.pool, member.node, observed).filter(|_| !wanted.is_empty());
-            if let (Some(loss), Some(pending)) = (&loss, pending) {
+            if let Some(loss) = &loss
+                && let Some(pending) = pending
+            {
                 let replacement = members.iter().find(|member| member.name == *pending);
                 let why = replacement.map_or_else(|| "being created".to_owned(), Member::not_ready_reason);
                 self.wait(Code::ReplacingNode, format!("{name}: {}; waiting for {pending} to sync: {why}", loss.what));
                 kept.push(name.clone());
                 continue;
             }
+
             let keeper = remaining.iter().find(|keeper| keeper.name == *name).filter(|_| !wanted.is_empty());
             if let Some(oldest) = keeper.filter(|keeper| is_last_source(keeper, &remaining)).map(|keeper| keeper.oldest)
             {
@@ -358,24 +393,10 @@ impl<'a> Planner<'a> {
                 kept.extend(loss.map(|_| name.clone()));
                 continue;
             }
+
             remaining.retain(|keeper| keeper.name != *name);
             match roster::leaving(member.node, self.observed) {
-                Leaving::Free => {
-                    let claim = names::claim(name);
-                    let event = if let Some(loss) = &loss {
-                        steps.extend(roster::mark(observed, name, Some(loss)).map(|write| Step { write, event: None }));
-                        let message = format!(
-                            "deleted BizraNode {name}: {}; a new node replaces it, and its PVC {claim} is kept",
-                            loss.what
-                        );
-                        Reason::new(Code::NodeReplaced, message)
-                    } else {
-                        let mark = roster::mark_surplus(observed, name, true);
-                        steps.extend(mark.map(|write| Step { write, event: None }));
-                        Reason::new(Code::NodeRemoved, format!("deleted BizraNode {name}; its PVC {claim} is kept"))
-                    };
-                    steps.push(Step { write: Write::delete(member.node), event: Some(event) });
-                }
+                Leaving::Free => steps.extend(removal(member, loss.as_ref(), observed)),
                 Leaving::Unknown => {
                     let message =
                         format!("cannot remove {name} yet: it is running and has not reported its voting power");

@@ -36,9 +36,11 @@ pub async fn report(
     let new = status(pool, observed, plan, outcome.err());
     context.set_waiting(&pool.uid().unwrap_or_default(), &new.waits);
     let ready = is_true(&new.conditions, condition::READY);
+
     if old == new {
         return Ok(ready);
     }
+
     let mut written = pool.clone();
     let events = condition_events(&old.conditions, &new.conditions);
     written.status = Some(new);
@@ -103,28 +105,13 @@ pub fn status(pool: &NodePool, observed: &Observed, plan: &Plan, failure: Option
     let ours = observed.nodes.iter().filter(|node| ownership(&node.metadata, pool) == Ownership::Ours);
     let tally =
         Tally { nodes: ours.collect(), wanted: roster::names(pool, observed), revision: plan.revision.as_deref() };
-    let (is_ready, reason) = readiness(plan, &tally);
+
     let mut conditions = Conditions::new(&old.conditions, generation, observed.now);
-    conditions.set(condition::READY, ConditionStatus::from(is_ready), &reason);
-    let hibernated = plan.hibernated.as_ref().filter(|reason| reason.code == Code::Hibernated && plan.steps.is_empty());
     let (up_to_date, why) = up_to_date(plan, &tally, &old);
-    let refused = failure.filter(|error| error.is_refusal()).map(refused);
     let of_history = history::fault_among(tally.nodes.iter().copied());
-    let refused = refused.or_else(|| rejected_pod(tally.nodes.iter().copied()));
-    let suspended_by = plan.paused.as_ref().or(hibernated);
-    // A node that is being removed does not hold up the pool while its successor catches up.
-    let wanted = tally.nodes.iter().filter(|node| suspended_by.is_none() && tally.wanted.contains(&node.name_any()));
-    let of_nodes = wanted.filter_map(|node| node.view().stall());
-    let resync = of_history.iter().filter(|fault| fault.code == Code::ResyncRefused);
-    conditions.set_progress(&ReconcileProgress {
-        ready: is_ready,
-        reason: &reason,
-        is_done: plan.steps.is_empty(),
-        behind: (up_to_date == ConditionStatus::False).then_some(&why),
-        failure: failure.filter(|_| refused.is_none()).map(ToString::to_string),
-        stalled: Reason::combined(plan.stalled.iter().chain(&refused).chain(resync).cloned().chain(of_nodes)).as_ref(),
-        suspended_by,
-    });
+    let behind = (up_to_date == ConditionStatus::False).then_some(&why);
+    set_readiness(&mut conditions, plan, &tally, failure, behind, of_history.as_ref());
+
     if let Some(paused) = &plan.paused {
         conditions.set(condition::PAUSED, ConditionStatus::True, paused);
     }
@@ -135,6 +122,7 @@ pub fn status(pool: &NodePool, observed: &Observed, plan: &Plan, failure: Option
     if let Some(fault) = &of_history {
         conditions.set(condition::DEGRADED, ConditionStatus::True, fault);
     }
+
     let destination = pool.spec.template.backup.as_ref().map(|spec| Destination {
         spec,
         writers: Writer::all(tally.nodes.iter().copied(), &observed.pods, &observed.statuses),
@@ -148,14 +136,14 @@ pub fn status(pool: &NodePool, observed: &Observed, plan: &Plan, failure: Option
     ignored::report(&mut conditions, ignored::of_nodes(tally.nodes.iter().copied()));
 
     let mut open: Vec<Wait<'_>> = failure.map(Wait::retry).into_iter().collect();
-    if suspended_by.is_none() {
-        open.extend([condition::READY, condition::UP_TO_DATE].into_iter().filter_map(|type_| {
-            let wait = Wait::new(type_, conditions.reason_if(type_, ConditionStatus::False)?);
-            // The Network can change the revision without changing the pool's generation.
-            let wait = wait
-                .attempt(format!("/{}", plan.revision.as_ref().or(old.revision.as_ref()).map_or("", String::as_str)));
-            Some(wait.on(tally.nodes.iter().copied().map(BizraNode::view)).remaining(Some(tally.nodes.len())))
-        }));
+    if active_suspension(plan).is_none() {
+        // The Network can change the revision without changing the pool's generation.
+        let revision = plan.revision.as_ref().or(old.revision.as_ref()).map_or("", String::as_str);
+        for type_ in [condition::READY, condition::UP_TO_DATE] {
+            let Some(cause) = conditions.reason_if(type_, ConditionStatus::False) else { continue };
+            let wait = Wait::new(type_, cause).attempt(format!("/{revision}"));
+            open.push(wait.on(tally.nodes.iter().copied().map(BizraNode::view)).remaining(Some(tally.nodes.len())));
+        }
     }
     let waits = Deadline::of(observed.network.as_ref()).enforce(&mut conditions, &old.waits, open);
 
@@ -174,11 +162,51 @@ pub fn status(pool: &NodePool, observed: &Observed, plan: &Plan, failure: Option
     }
 }
 
+/// The pause or hibernation in effect, once it needs no further steps.
+fn active_suspension(plan: &Plan) -> Option<&Reason> {
+    let hibernated = plan.hibernated.as_ref().filter(|reason| reason.code == Code::Hibernated && plan.steps.is_empty());
+    plan.paused.as_ref().or(hibernated)
+}
+
+/// Sets `Ready`, and the conditions that say whether the operator is working toward it or is stalled.
+fn set_readiness(
+    conditions: &mut Conditions<'_>,
+    plan: &Plan,
+    tally: &Tally<'_>,
+    failure: Option<&WriteError>,
+    behind: Option<&Reason>,
+    of_history: Option<&Reason>,
+) {
+    let (is_ready, reason) = readiness(plan, tally);
+    conditions.set(condition::READY, ConditionStatus::from(is_ready), &reason);
+
+    let refused_write = failure.filter(|error| error.is_refusal()).map(refused);
+    let refusal = refused_write.or_else(|| rejected_pod(tally.nodes.iter().copied()));
+    let refused_resync = of_history.filter(|fault| fault.code == Code::ResyncRefused);
+    let suspended_by = active_suspension(plan);
+    // A node that is being removed does not hold up the pool while its successor catches up.
+    let wanted = tally.nodes.iter().filter(|node| suspended_by.is_none() && tally.wanted.contains(&node.name_any()));
+    let of_nodes = wanted.filter_map(|node| node.view().stall());
+    let stalled = Reason::combined(plan.stalled.iter().chain(&refusal).chain(refused_resync).cloned().chain(of_nodes));
+
+    conditions.set_progress(&ReconcileProgress {
+        ready: is_ready,
+        reason: &reason,
+        is_done: plan.steps.is_empty(),
+        behind,
+        failure: failure.filter(|_| refusal.is_none()).map(ToString::to_string),
+        stalled: stalled.as_ref(),
+        suspended_by,
+    });
+}
+
 fn readiness(plan: &Plan, tally: &Tally<'_>) -> (bool, Reason) {
     if let Some(reason) = plan.stalled.as_ref().or(plan.waiting.as_ref()).or(plan.hibernated.as_ref()) {
         return (false, reason.clone());
     }
-    let (existing, wanted) = (tally.nodes.len(), tally.wanted.len());
+
+    let existing = tally.nodes.len();
+    let wanted = tally.wanted.len();
     if existing > wanted {
         return (false, Reason::new(Code::Shrinking, format!("scaling down from {existing} nodes to {wanted}")));
     }
@@ -192,7 +220,8 @@ fn readiness(plan: &Plan, tally: &Tally<'_>) -> (bool, Reason) {
 }
 
 fn up_to_date(plan: &Plan, tally: &Tally<'_>, old: &NodePoolStatus) -> (ConditionStatus, Reason) {
-    let (existing, updated) = (tally.nodes.len(), tally.updated());
+    let existing = tally.nodes.len();
+    let updated = tally.updated();
     if plan.revision.is_none() {
         (ConditionStatus::Unknown, Reason::new(Code::NotDecided, "see the Ready condition"))
     } else if updated == existing {

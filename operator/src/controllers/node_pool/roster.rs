@@ -87,35 +87,49 @@ pub fn mark_surplus(observed: &Observed, node: &str, is_surplus: bool) -> Option
     (claim.annotations().contains_key(labels::SURPLUS) != is_surplus).then(|| Write::merge(claim, patch))
 }
 
+/// A node that the pool controls and that is not being deleted.
+struct Existing {
+    ordinal: i32,
+    is_lost: bool,
+    /// True until the node has reported its power.
+    is_new: bool,
+}
+
+impl Existing {
+    fn of(node: &BizraNode, pool: &NodePool, observed: &Observed) -> Option<Self> {
+        if ownership(&node.metadata, pool) != Ownership::Ours || node.metadata.deletion_timestamp.is_some() {
+            return None;
+        }
+        Some(Self {
+            ordinal: names::ordinal(&pool.name_any(), &node.name_any())?,
+            is_lost: lost(pool, node, observed).is_some(),
+            is_new: node.status.as_ref().is_none_or(|status| status.power.is_none()),
+        })
+    }
+}
+
 /// Names of the desired nodes, by ordinal.
 pub fn names(pool: &NodePool, observed: &Observed) -> Vec<String> {
     let name = pool.name_any();
-    let mut existing: Vec<(bool, i32, &BizraNode)> = observed
-        .nodes
-        .iter()
-        .filter(|node| ownership(&node.metadata, pool) == Ownership::Ours && node.metadata.deletion_timestamp.is_none())
-        .filter_map(|node| {
-            let ordinal = names::ordinal(&name, &node.name_any())?;
-            Some((lost(pool, node, observed).is_some(), ordinal, node))
-        })
-        .collect();
-    let highest = existing.iter().map(|(_, ordinal, _)| *ordinal).max().unwrap_or(0);
-    existing.sort_by_key(|(is_lost, ordinal, _)| (*is_lost, *ordinal));
-    existing.truncate(usize::try_from(pool.spec.replicas).unwrap_or(0));
+    let replicas = usize::try_from(pool.spec.replicas).unwrap_or(0);
+    let mut existing: Vec<Existing> =
+        observed.nodes.iter().filter_map(|node| Existing::of(node, pool, observed)).collect();
+    let highest = existing.iter().map(|node| node.ordinal).max().unwrap_or(0);
+    existing.sort_by_key(|node| (node.is_lost, node.ordinal));
+    existing.truncate(replicas);
 
     // New nodes that have not reported yet count against the limit, so that failing startups or successive host losses
     // do not create ever more nodes.
-    let is_new = |node: &BizraNode| node.status.as_ref().is_none_or(|status| status.power.is_none());
-    let starting = existing.iter().filter(|(is_lost, _, node)| !is_lost && is_new(node)).count();
+    let starting = existing.iter().filter(|node| !node.is_lost && node.is_new).count();
     let mut may_replace = usize::try_from(pool.spec.max_unavailable).unwrap_or(1).saturating_sub(starting);
-    let before: Vec<i32> = existing.iter().map(|(_, ordinal, _)| *ordinal).collect();
-    existing.retain(|(is_lost, ..)| {
-        let is_replaced = *is_lost && may_replace > 0;
+    let before: Vec<i32> = existing.iter().map(|node| node.ordinal).collect();
+    existing.retain(|node| {
+        let is_replaced = node.is_lost && may_replace > 0;
         may_replace -= usize::from(is_replaced);
         !is_replaced
     });
 
-    let mut ordinals: BTreeSet<i32> = existing.iter().map(|(_, ordinal, _)| *ordinal).collect();
+    let mut ordinals: BTreeSet<i32> = existing.iter().map(|node| node.ordinal).collect();
     if planted::is(Bug::PoolReusesLostVolume) {
         ordinals.extend((0..).filter(|ordinal| !before.contains(ordinal)).take(before.len() - existing.len()));
     }
@@ -137,7 +151,7 @@ pub fn names(pool: &NodePool, observed: &Observed) -> Vec<String> {
     let in_use: BTreeSet<i32> =
         in_use.filter_map(|claim| names::ordinal(&name, names::node_of_claim(&claim.name_any())?)).collect();
     for ordinal in in_use.into_iter().chain(0..).filter(is_free) {
-        if ordinals.len() >= usize::try_from(pool.spec.replicas).unwrap_or(0) {
+        if ordinals.len() >= replicas {
             break;
         }
         ordinals.insert(ordinal);

@@ -77,9 +77,10 @@ async fn prepare(
     observed: &Observed,
     operation: &saga::Operation,
 ) -> Result<Outcome, ReconcileError> {
-    let (Some(Ok(owner)), Some(Ok(view)), Some(network)) = (&observed.owner, &observed.view, &observed.network) else {
-        return Ok(Outcome::Done);
-    };
+    let Some(Ok(owner)) = &observed.owner else { return Ok(Outcome::Done) };
+    let Some(Ok(view)) = &observed.view else { return Ok(Outcome::Done) };
+    let Some(network) = &observed.network else { return Ok(Outcome::Done) };
+
     let proof = match operation {
         saga::Operation::Activate | saga::Operation::Rotate => {
             match prove(validator, observed, owner.address()).await {
@@ -107,9 +108,34 @@ pub(super) fn sign(
     // Only members vote. They are exempt from the minimum fee, and often have no balance.
     let fee = if operation.step().is_ballot() { 0 } else { fee };
     let terms = Terms { chain, nonce: view.nonce, fee, expiry_height };
+    let action = action(operation, proof)?;
+
+    let sender = owner.address();
+    let signers = keys::signers(view, owner);
+    let unsigned = if signers == [sender] {
+        UnsignedTransaction::new(sender, &terms, &action).map_err(|error| build_error(&error))?
+    } else {
+        let envelope = Envelope::new(view.genesis_hash, signers);
+        UnsignedTransaction::format_2(sender, &terms, &envelope, &action).map_err(|error| build_error(&error))?
+    };
+    let capacity = if let saga::Operation::VoteCapacity(_, capacity) = operation { Some(*capacity) } else { None };
+    let unsigned = unsigned.with_capacity(capacity).map_err(|error| build_error(&error))?;
+
+    let bytes = unsigned.sign_all(&owner.signing_keys()).map_err(|error| build_error(&error))?;
+    Ok(PendingTransaction {
+        step: operation.step(),
+        id: TransactionId::of(&bytes).to_string(),
+        nonce: signed(view.nonce),
+        expiry_height: signed(expiry_height),
+        bytes: hex::encode(&bytes),
+        generation: validator.metadata.generation.unwrap_or(0),
+    })
+}
+
+fn action(operation: &saga::Operation, proof: Option<KeyProof>) -> Result<AnyAction<'static>, ReconcileError> {
     let own = |operation: Operation| AnyAction::Operation(Box::new(operation));
     let proof = || proof.ok_or_else(|| build_error(&"the node's key proof is missing"));
-    let action = match operation {
+    Ok(match operation {
         saga::Operation::Reserve(amount) => own(Operation::ReserveStake { amount: *amount }),
         saga::Operation::Register(name) => own(Operation::RegisterValidator { name: name.clone() }),
         saga::Operation::Activate => own(Operation::ActivateValidator(proof()?)),
@@ -120,24 +146,6 @@ pub(super) fn sign(
         saga::Operation::Collect => own(Operation::ReleaseStake { amount: 0 }),
         saga::Operation::Vote(ballot) => AnyAction::Ballot(*ballot),
         saga::Operation::VoteCapacity(policy, _) => AnyAction::Ballot(Ballot::UpdatePolicy(*policy)),
-    };
-    let (sender, signers) = (owner.address(), keys::signers(view, owner));
-    let unsigned = if signers == [sender] {
-        UnsignedTransaction::new(sender, &terms, &action).map_err(|error| build_error(&error))?
-    } else {
-        let envelope = Envelope::new(view.genesis_hash, signers);
-        UnsignedTransaction::format_2(sender, &terms, &envelope, &action).map_err(|error| build_error(&error))?
-    };
-    let capacity = if let saga::Operation::VoteCapacity(_, capacity) = operation { Some(*capacity) } else { None };
-    let unsigned = unsigned.with_capacity(capacity).map_err(|error| build_error(&error))?;
-    let bytes = unsigned.sign_all(&owner.signing_keys()).map_err(|error| build_error(&error))?;
-    Ok(PendingTransaction {
-        step: operation.step(),
-        id: TransactionId::of(&bytes).to_string(),
-        nonce: signed(view.nonce),
-        expiry_height: signed(expiry_height),
-        bytes: hex::encode(&bytes),
-        generation: validator.metadata.generation.unwrap_or(0),
     })
 }
 

@@ -98,6 +98,7 @@ pub fn next(view: &OwnerView, owner: &[u8; 32], network: &Network, peers: &[Arc<
     {
         return None;
     }
+
     let policy = network.spec.policy();
     if let Some(capacity) = network.spec.capacity().filter(|_| view.set.protocol_version >= CAPACITY_PROTOCOL_VERSION)
         && view.validator.capacity_vote.as_ref().map_or(view.capacity != capacity, |vote| *vote != capacity.into())
@@ -107,11 +108,18 @@ pub fn next(view: &OwnerView, owner: &[u8; 32], network: &Network, peers: &[Arc<
     if view.validator.policy_vote.as_ref().map_or(view.policy != policy, |vote| *vote != policy.into()) {
         return Some(Operation::Vote(Ballot::UpdatePolicy(policy)));
     }
+
     if view.policy.admission != Admission::Approval {
         return None;
     }
+    next_approval(view, network, peers)
+}
+
+/// The next vote of this owner on the power limit of another.
+fn next_approval(view: &OwnerView, network: &Network, peers: &[Arc<Validator>]) -> Option<Operation> {
     let pending =
         |owner: Address| view.validator.approvals.iter().find(|vote| vote.owner == owner.0).map(|vote| vote.power_max);
+
     // The request only selects a Validator. The limit comes from its spec and the chain.
     let own =
         candidates(peers).filter_map(|(owner, peer)| Some((owner, wanted_limit(peer, view.candidates.get(&owner)?)?)));
@@ -121,6 +129,7 @@ pub fn next(view: &OwnerView, owner: &[u8; 32], network: &Network, peers: &[Arc<
                 && (wanted != record.power_limit || pending(owner).is_some())
         })
     });
+
     let (owner, power_max) = open.take(APPROVALS_MAX).find(|(owner, wanted)| pending(*owner) != Some(*wanted))?;
     Some(Operation::Vote(Ballot::ApproveValidator { owner, power_max }))
 }
@@ -145,15 +154,18 @@ pub fn awaited(view: &OwnerView, owner: Address, power: u64, network: &Network, 
     if let Some(reason) = suspension(network) {
         return reason;
     }
+
     let voters: Vec<Address> =
         peers.iter().filter(|peer| has_key(peer)).filter_map(|peer| known_address(peer)).collect();
-    let (mut held, mut total) = (0, 0);
+    let mut held = 0;
+    let mut total = 0;
     for member in &view.set.members {
         total += u128::from(member.power);
         if voters.iter().any(|voter| member.owner == voter.0) {
             held += u128::from(member.power);
         }
     }
+
     match outside_votes(held, total, &format!("approve {owner} --power {power}")) {
         Some(remedy) if network.spec.peering.is_some() => {
             let entry = format!("{{owner: {}, powerMax: {power}}}", owner.to_bech32m());

@@ -43,25 +43,15 @@ pub(super) fn problem(validator: &Validator, observed: &Observed, address: Addre
         Ok(held) => held,
         Err(reason) => return Some(reason.clone()),
     };
-    let remedy = || {
-        match &validator.spec.owner {
-        Some(owner) => format!(
-            "in Secret {}, put the account's current keys under {}, one per line, and its address under {}",
-            owner.secret_name,
-            owner.secret_key,
-            OwnerKey::address_entry(&owner.secret_key)
-        ),
-        None => "set spec.owner.secretName to a Secret with the account's current keys under owner.key, one per line, and its address under owner.address".to_owned(),
-    }
-    };
     if held.address() != address {
         let message = format!(
             "the owner's Secret is for account {}, but this validator belongs to {address}; {}, or delete this Validator with deletionPolicy: Abandon",
             held.address(),
-            remedy()
+            remedy(validator)
         );
         return Some(Reason::new(Code::OwnerChanged, message));
     }
+
     let is_read = matches!(observed.view, Some(Ok(_)));
     let list = latest(validator, observed).or_else(|| is_read.then(|| KeyList::initial(address)))?;
     (!list.accepts(&held.signers())).then(|| {
@@ -70,10 +60,23 @@ pub(super) fn problem(validator: &Validator, observed: &Observed, address: Addre
             "the operator's keys cannot sign for account {address}, which needs {} of {}; {}",
             list.threshold(),
             keys.join(", "),
-            remedy()
+            remedy(validator)
         );
         Reason::new(Code::OwnerUnauthorized, message)
     })
+}
+
+/// How to give the operator the account's current keys.
+fn remedy(validator: &Validator) -> String {
+    let Some(owner) = &validator.spec.owner else {
+        return "set spec.owner.secretName to a Secret with the account's current keys under owner.key, one per line, and its address under owner.address".to_owned();
+    };
+    format!(
+        "in Secret {}, put the account's current keys under {}, one per line, and its address under {}",
+        owner.secret_name,
+        owner.secret_key,
+        OwnerKey::address_entry(&owner.secret_key)
+    )
 }
 
 /// True if the Secret names an account for which it has not yet been able to sign. Such an address must stay out of the

@@ -70,6 +70,7 @@ pub async fn reconcile(validator: Arc<Validator>, context: Arc<Context>) -> Resu
         context.forget(&uid);
         return Ok(Action::await_change());
     };
+
     let mut observed = observe::observe(&context, Source::Cache, &validator).await?;
     if !context.manages(observed.network.as_ref()) {
         return Ok(Action::await_change());
@@ -79,6 +80,7 @@ pub async fn reconcile(validator: Arc<Validator>, context: Arc<Context>) -> Resu
         // The chain is unreadable only because this operator has just started, so do not report it.
         return Ok(Action::requeue(super::context::jittered(REQUEUE_IN_PROGRESS, &uid)));
     }
+
     let mut plan = plan::plan(&validator, &observed);
     if matches!(plan.step, Some(plan::Step::Write(..))) {
         // A node is about to be created, with a volume, adopted or deleted, or a volume retired.
@@ -97,6 +99,7 @@ pub async fn reconcile(validator: Arc<Validator>, context: Arc<Context>) -> Resu
         observed.owner = Some(observe::owner(&context, &validator, observed.network.as_ref()).await?);
         plan = plan::plan(&validator, &observed);
     }
+
     let outcome = act::act(&context, &validator, &observed, plan.step.as_ref()).await;
     if plan.step == Some(plan::Step::RemoveFinalizer) && outcome.is_ok() {
         // The write may have lost a race against a status update, which does not trigger another reconcile.
@@ -105,6 +108,7 @@ pub async fn reconcile(validator: Arc<Validator>, context: Arc<Context>) -> Resu
     let reported = report::report(&context, &validator, &observed, &plan, outcome.as_ref()).await?;
     outcome?;
     context.succeeded(&uid);
+
     let unbonds = matches!(&observed.view, Some(Ok(view)) if !view.validator.unbonding.is_empty());
     let wait = match (reported, &plan.step) {
         (Reported::Prepared, _) => Duration::ZERO,

@@ -107,21 +107,17 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
     let namespace = validator.namespace().unwrap_or_default();
     let of = &validator.spec.network_ref.name;
     let network: Option<Network> = reading::one(context, source, &namespace, of, "the Network").await?;
+
     // Read only the nodes to query and the resources named after this validator's nodes. Full nodes are irrelevant.
     let validators = context.caches.validators.of_network(&namespace, of);
-    let named_by_one: BTreeSet<&str> =
+    let validator_nodes: BTreeSet<&str> =
         validators.iter().flat_map(|validator| replacement::nodes(validator.as_ref())).collect();
-    let is_queried = |node: &Arc<BizraNode>| {
-        named_by_one.contains(node.metadata.name.as_deref().unwrap_or_default())
-            || quorum::has_power(node)
-            || ownership(&node.metadata, validator) == Ownership::Ours
-    };
-    let all = context.caches.nodes.of_network(&namespace, of);
-    let queried: BTreeSet<String> = all.iter().filter(|node| is_queried(node)).map(|node| node.name_any()).collect();
+    let queried = queried_nodes(context, validator, &validator_nodes);
     let is_selected = |name: &str| queried.contains(name) || replacement::matters(validator, name);
     let place = (namespace.as_str(), of.as_str());
     let nodes: Vec<BizraNode> = reading::some_of_network(context, source, place, "the BizraNodes", is_selected).await?;
     let pods: Vec<Pod> = reading::some_of_network(context, source, place, "the pods", is_selected).await?;
+
     // Secrets are not watched, so only a periodic read notices a lost key before it is needed.
     let rereads_key = source == Source::Live || context.is_owner_check_due(&validator.uid().unwrap_or_default());
     let owner = match known_address(validator).filter(|_| is_bound(validator) && !rereads_key) {
@@ -129,51 +125,28 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
         None => Some(owner(context, validator, network.as_ref()).await?),
     };
 
-    let reach = |node: &BizraNode| {
-        let pod = named(&pods, &node.name_any()).filter(|pod| quorum::container_runs(pod))?;
-        let (key, uid) = ((namespace.clone(), node.name_any()), pod.uid()?);
-        Some((context.probes.latest(&key, &uid), context.probes.channel(&key, &uid)))
-    };
     let has_peering = network.as_ref().is_some_and(|network| network.spec.peering.is_some());
-    let voters = nodes.iter().filter_map(|node| {
-        let (ReportedStatus::Status(polled), Some(channel)) = reach(node)? else { return None };
-        if has_peering && (polled.sync_state() != SyncState::InSync || !named_by_one.contains(node.name_any().as_str()))
-        {
-            return None;
-        }
-        Some(LedgerNode {
-            name: node.name_any(),
-            power: polled.power,
-            total_power: polled.total_power,
-            height: polled.finalized_height,
-            channel,
-        })
-    });
-    let ledger = if has_peering { Ledger::of_own_nodes(voters.collect()) } else { Ledger::new(voters.collect()) };
-    let is_early = nodes.iter().filter_map(reach).any(|(reported, _)| matches!(reported, ReportedStatus::Unasked));
-    let node = named(&nodes, replacement::target_node(validator));
-    let (reported, channel) = node
-        .and_then(reach)
-        .unwrap_or_else(|| (ReportedStatus::Unknown("its container is not running".to_owned()), None));
+    let ledger = ledger(context, &nodes, &pods, has_peering.then_some(&validator_nodes));
+    let is_early = nodes
+        .iter()
+        .filter_map(|node| connection(context, node, &pods))
+        .any(|node| node.reported == ReportedStatus::Unasked);
+    let target = named(&nodes, replacement::target_node(validator)).and_then(|node| connection(context, node, &pods));
+    let Connection { reported, channel } = target.unwrap_or_else(Connection::not_running);
 
     let address = address_of(validator, owner.as_ref());
     let older_duplicate = address.and_then(|address| older_duplicate(context, &namespace, validator, address));
-    let pending = validator.status.as_ref().and_then(|status| status.transaction.as_ref());
-    let pending = pending.and_then(|pending| decode_hex(&pending.id)).map(TransactionId);
-    let members = network.iter().flat_map(|network| ballots::members(network, &validators)).map(|(owner, _)| owner);
-    let candidates: Vec<Address> = ballots::candidates(&validators).map(|(owner, _)| owner).chain(members).collect();
     let view = match address {
-        Some(owner) => Some(ledger.owner(OwnerQuery { owner, transaction: pending, candidates: &candidates }).await),
+        Some(address) => Some(owner_view(&ledger, validator, address, network.as_ref(), &validators).await),
         None => None,
     };
+
     let of_node = |claim: &str| names::node_of_claim(claim).is_some_and(|node| replacement::matters(validator, node));
     let claims: Vec<PersistentVolumeClaim> =
         reading::some_of_network(context, source, place, "the PVCs", of_node).await?;
     let genesis: Option<ConfigMap> =
         reading::if_watched(context, Source::Cache, &namespace, &names::genesis(of), "the genesis").await?;
-    let genesis = network.as_ref().zip(genesis).and_then(|(network, genesis)| genesis_of(network, &genesis).ok());
-    let founders = genesis.into_iter().flat_map(|(genesis, _)| genesis.validators);
-    let genesis_keys = founders.filter_map(|founder| decode_hex(&founder.public_key)).collect();
+    let genesis_keys = genesis_keys(network.as_ref(), genesis.as_ref());
     let related = RelatedResources { genesis_keys, ..RelatedResources::of(validator, nodes, pods, claims) };
     Ok(Observed {
         now: Timestamp::now(),
@@ -188,6 +161,83 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
         related,
         is_early,
     })
+}
+
+/// Names of the nodes that are asked for the chain's state: those that have power or serve a Validator.
+fn queried_nodes(context: &Context, validator: &Validator, validator_nodes: &BTreeSet<&str>) -> BTreeSet<String> {
+    let namespace = validator.namespace().unwrap_or_default();
+    let nodes = context.caches.nodes.of_network(&namespace, &validator.spec.network_ref.name);
+    let queried = nodes.iter().filter(|node| {
+        validator_nodes.contains(node.metadata.name.as_deref().unwrap_or_default())
+            || quorum::has_power(node)
+            || ownership(&node.metadata, validator) == Ownership::Ours
+    });
+    queried.map(|node| node.name_any()).collect()
+}
+
+/// The client for the nodes that respond. With peering, it uses only `own_validators` that are in sync.
+fn ledger(context: &Context, nodes: &[BizraNode], pods: &[Pod], own_validators: Option<&BTreeSet<&str>>) -> Ledger {
+    let mut voters = Vec::new();
+    for node in nodes {
+        let Some(Connection { reported, channel: Some(channel) }) = connection(context, node, pods) else { continue };
+        let Some(polled) = reported.status() else { continue };
+        let name = node.name_any();
+        if own_validators.is_none_or(|own| polled.sync_state() == SyncState::InSync && own.contains(name.as_str())) {
+            voters.push(LedgerNode {
+                name,
+                power: polled.power,
+                total_power: polled.total_power,
+                height: polled.finalized_height,
+                channel,
+            });
+        }
+    }
+    if own_validators.is_some() { Ledger::of_own_nodes(voters) } else { Ledger::new(voters) }
+}
+
+/// A node's latest status, and the channel to it.
+struct Connection {
+    reported: ReportedStatus,
+    channel: Option<Channel>,
+}
+
+impl Connection {
+    fn not_running() -> Self {
+        Self { reported: ReportedStatus::Unknown("its container is not running".to_owned()), channel: None }
+    }
+}
+
+/// Returns `None` unless the node's container is running.
+fn connection(context: &Context, node: &BizraNode, pods: &[Pod]) -> Option<Connection> {
+    let pod = named(pods, &node.name_any()).filter(|pod| quorum::container_runs(pod))?;
+    let key = (node.namespace().unwrap_or_default(), node.name_any());
+    let uid = pod.uid()?;
+    Some(Connection { reported: context.probes.latest(&key, &uid), channel: context.probes.channel(&key, &uid) })
+}
+
+/// Reads the owner's account, the receipt of its pending transaction, and the records of the owners it may vote on.
+async fn owner_view(
+    ledger: &Ledger,
+    validator: &Validator,
+    owner: Address,
+    network: Option<&Network>,
+    peers: &[Arc<Validator>],
+) -> Result<OwnerView, LedgerError> {
+    let pending = validator.status.as_ref().and_then(|status| status.transaction.as_ref());
+    let transaction = pending.and_then(|pending| decode_hex(&pending.id)).map(TransactionId);
+
+    let mut candidates: Vec<Address> = ballots::candidates(peers).map(|(owner, _)| owner).collect();
+    if let Some(network) = network {
+        candidates.extend(ballots::members(network, peers).map(|(owner, _)| owner));
+    }
+    ledger.owner(OwnerQuery { owner, transaction, candidates: &candidates }).await
+}
+
+/// The consensus keys in the network's genesis.
+fn genesis_keys(network: Option<&Network>, genesis: Option<&ConfigMap>) -> Vec<[u8; 32]> {
+    let genesis = network.zip(genesis).and_then(|(network, genesis)| genesis_of(network, genesis).ok());
+    let founders = genesis.into_iter().flat_map(|(genesis, _)| genesis.validators);
+    founders.filter_map(|founder| decode_hex(&founder.public_key)).collect()
 }
 
 /// The name of an older Validator with the same account and network.
@@ -217,7 +267,9 @@ pub async fn owner(
     network: Option<&Network>,
 ) -> Result<Result<OwnerKey, Reason>, ReconcileError> {
     let Some(wanted) = &validator.spec.owner else { return generated(context, validator, network).await };
-    let (name, namespace) = (&wanted.secret_name, validator.namespace().unwrap_or_default());
+
+    let name = &wanted.secret_name;
+    let namespace = validator.namespace().unwrap_or_default();
     let api = Api::<Secret>::namespaced(context.client.clone(), &namespace);
     let secret = match find(&api, name).await {
         Ok(Some(secret)) => secret,
@@ -245,7 +297,8 @@ async fn generated(
         return Ok(Err(Reason::new(Code::NetworkMissing, "the Network does not exist")));
     };
     let Some(secret) = owners::read(context, network).await? else {
-        let (namespace, name) = (&context.settings.operator_namespace, owners::name_of(network));
+        let namespace = &context.settings.operator_namespace;
+        let name = owners::name_of(network);
         let message =
             format!("Secret {namespace}/{name} with the owners' seed does not exist; restore it from a backup");
         return Ok(Err(Reason::new(Code::OwnersMissing, message)));

@@ -89,6 +89,7 @@ pub fn plan(validator: &Validator, observed: &Observed) -> Plan {
         plan_recreation(validator, network, observed, &mut plan);
         return plan;
     }
+
     decide(validator, observed, &mut plan);
     if validator.metadata.deletion_timestamp.is_none() {
         plan.stalled = plan.stalled.take().or(plan.assignment.blocker.clone());
@@ -98,15 +99,20 @@ pub fn plan(validator: &Validator, observed: &Observed) -> Plan {
         plan.step = plan.step.take().or(cleanup.map(|write| Step::Write(Box::new(write), None)));
     } else if plan.step.is_none() {
         // Leaving takes several epochs, during which a rollout must still reach the replacement.
-        plan.step = plan.assignment.wanted.iter().find_map(|wanted| {
-            let live = named(&observed.related.nodes, &wanted.name_any())?;
-            let is_kept =
-                ownership(&live.metadata, validator) == Ownership::Ours && live.metadata.deletion_timestamp.is_none();
-            let write = needs_apply(Some(live), wanted).ok()?.filter(|_| is_kept)?;
-            Some(Step::Write(Box::new(write), None))
-        });
+        plan.step = update_existing_nodes(validator, observed, &plan.assignment);
     }
     plan
+}
+
+/// The next write to a replacement node that already exists.
+fn update_existing_nodes(validator: &Validator, observed: &Observed, assignment: &NodeAssignment) -> Option<Step> {
+    assignment.wanted.iter().find_map(|wanted| {
+        let live = named(&observed.related.nodes, &wanted.name_any())?;
+        let is_kept =
+            ownership(&live.metadata, validator) == Ownership::Ours && live.metadata.deletion_timestamp.is_none();
+        let write = needs_apply(Some(live), wanted).ok()?.filter(|_| is_kept)?;
+        Some(Step::Write(Box::new(write), None))
+    })
 }
 
 /// Releases the object without a transaction. A paused Network would not recreate it, so the deletion waits.
@@ -150,6 +156,7 @@ fn plan_replacement(validator: &Validator, observed: &Observed, plan: &mut Plan)
         plan.waiting = Some(Reason { code: reason.code, message: reason.message + &next });
         plan.is_done = false;
     }
+
     // A discarded replacement is adopted too, so that it is deleted.
     let volumes = Volumes::read(validator, observed);
     let adoption = observed.related.nodes.iter().find_map(|node| {
@@ -162,6 +169,7 @@ fn plan_replacement(validator: &Validator, observed: &Observed, plan: &mut Plan)
         plan.step = Some(Step::Write(Box::new(write), Some(event)));
         return;
     }
+
     for wanted in &plan.assignment.wanted {
         let name = wanted.name_any();
         let live = named(&observed.related.nodes, &name);
@@ -175,6 +183,7 @@ fn plan_replacement(validator: &Validator, observed: &Observed, plan: &mut Plan)
             plan.stalled = Some(Reason::new(Code::NameTaken, message));
             return;
         }
+
         // A node that is being deleted is recreated once it is gone.
         if live.is_none_or(|live| live.metadata.deletion_timestamp.is_none()) {
             match needs_apply(live, wanted) {
@@ -189,6 +198,7 @@ fn plan_replacement(validator: &Validator, observed: &Observed, plan: &mut Plan)
             }
         }
     }
+
     if let Some(obsolete) = plan.assignment.obsolete.as_ref().filter(|_| plan.is_done && plan.step.is_none()) {
         let name = obsolete.name_any();
         let message = format!("deleted BizraNode {name}, which is no longer a validator; its PVC is kept");
@@ -204,8 +214,9 @@ pub(super) fn has_finalizer(validator: &Validator) -> bool {
 fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
     let is_leaving = validator.metadata.deletion_timestamp.is_some();
     let network = own_network(validator, observed);
-    let status = validator.status.clone().unwrap_or_default();
-    plan.refusal = status.refusal.filter(|refusal| Some(refusal.generation) == validator.metadata.generation);
+    let refusal = validator.status.as_ref().and_then(|status| status.refusal.clone());
+    plan.refusal = refusal.filter(|refusal| Some(refusal.generation) == validator.metadata.generation);
+
     if is_leaving {
         if !has_finalizer(validator) {
             return;
@@ -217,6 +228,7 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
             return;
         }
     }
+
     let Some(network) = network else {
         let name = &validator.spec.network_ref.name;
         let message = format!("Network {name} does not exist in this namespace, or is being deleted");
@@ -234,23 +246,38 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
         plan.waiting = Some(Reason::new(Code::Starting, "the PVCs show that a replacement node serves this validator"));
         return;
     }
-    let (Some(address), Some(view)) = (observed.address(validator), &observed.view) else {
+
+    let Some((address, view)) = observed.address(validator).zip(observed.view.as_ref()) else {
         plan.stalled = observed.owner.as_ref().and_then(|owner| owner.as_ref().err().cloned());
         return;
     };
-    let view = match view {
-        Ok(view) => view,
+    match view {
+        Ok(view) => plan_transaction(validator, observed, Account { network, view, address }, plan),
         Err(error) => {
-            plan.waiting =
-                Some(Reason::new(Code::ChainSilent, format!("{error}; waiting until the chain state can be read")));
-            return;
+            let message = format!("{error}; waiting until the chain state can be read");
+            plan.waiting = Some(Reason::new(Code::ChainSilent, message));
         }
-    };
+    }
+}
+
+/// The owner's account on the chain of a Network.
+#[derive(Clone, Copy)]
+struct Account<'a> {
+    network: &'a Network,
+    view: &'a OwnerView,
+    address: Address,
+}
+
+/// Settles or resubmits the pending transaction, or plans the next one.
+fn plan_transaction(validator: &Validator, observed: &Observed, account: Account<'_>, plan: &mut Plan) {
+    let Account { network, view, address } = account;
     if keys::is_unproven(validator, observed, address) {
         plan.stalled = keys::problem(validator, observed, address);
         return;
     }
+
     // The responding nodes may be behind those that responded earlier, and may not have seen a completed step.
+    let status = validator.status.clone().unwrap_or_default();
     let known = status.history.iter().filter_map(|record| record.height.or(record.settled_height)).max().unwrap_or(0);
     if signed(view.height) < known {
         let message = format!(
@@ -260,56 +287,55 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
         plan.waiting = Some(Reason::new(Code::ChainSilent, message));
         return;
     }
+
     if let Some(pending) = &status.transaction {
         settle(validator, observed, view, pending, plan);
     }
     let pending = status.transaction.filter(|_| plan.settled.is_none());
+
     // A pending vote delays the validator's own next step, but does not affect its readiness.
     if pending.as_ref().is_none_or(|pending| pending.step.is_ballot()) {
-        plan_saga(validator, observed, (network, view, address), plan);
+        plan_saga(validator, observed, account, plan);
     }
+
     if let Some(pending) = pending {
-        // Nodes reject such a transaction. It stays pending, because the owner could restore the keys before it expires.
-        let is_revoked = keys::are_revoked(view, &pending);
-        if !pending.step.is_ballot() || plan.step.is_some() {
-            let PendingTransaction { step, id, expiry_height, .. } = &pending;
-            let message = if is_revoked {
-                format!("the keys that signed transaction {id} were revoked; it expires at height {expiry_height}")
-            } else {
-                format!("{step:?} is in progress: transaction {id}")
-            };
-            plan.waiting = Some(Reason::new(Code::of(&format!("{step:?}")), message));
-        }
-        plan.step = (!is_revoked).then_some(Step::Submit(pending));
+        plan_submission(view, pending, plan);
     } else if plan.step.is_none() && keys::problem(validator, observed, address).is_none() {
         plan.step = ballots::next(view, &address.0, network, &observed.peers).map(Step::Prepare);
     }
 }
 
+/// Replaces the planned step with the submission of the pending transaction.
+fn plan_submission(view: &OwnerView, pending: PendingTransaction, plan: &mut Plan) {
+    // Nodes reject such a transaction. It stays pending, because the owner could restore the keys before it expires.
+    let is_revoked = keys::are_revoked(view, &pending);
+
+    let delays_validator = !pending.step.is_ballot() || plan.step.is_some();
+    if delays_validator {
+        let PendingTransaction { step, id, expiry_height, .. } = &pending;
+        let message = if is_revoked {
+            format!("the keys that signed transaction {id} were revoked; it expires at height {expiry_height}")
+        } else {
+            format!("{step:?} is in progress: transaction {id}")
+        };
+        plan.waiting = Some(Reason::new(Code::of(&format!("{step:?}")), message));
+    }
+
+    plan.step = (!is_revoked).then_some(Step::Submit(pending));
+}
+
 /// Plans the next change to the owner's own stake or validator.
-fn plan_saga(
-    validator: &Validator,
-    observed: &Observed,
-    (network, view, address): (&Network, &OwnerView, Address),
-    plan: &mut Plan,
-) {
+fn plan_saga(validator: &Validator, observed: &Observed, account: Account<'_>, plan: &mut Plan) {
+    let Account { network, view, address } = account;
     let is_leaving = validator.metadata.deletion_timestamp.is_some();
-    let status = validator.status.as_ref();
     let desired = desired(validator, observed, is_leaving, plan.refusal.as_ref());
     let fee = validator.spec.fee.parse().unwrap_or(u64::MAX);
+
     match saga::next(view, &address.0, &desired, fee) {
         Next::Step(operation) => {
-            // A jailed validator may leave. All others stay unchanged until the jailing is acknowledged.
-            let is_jailed =
-                status.is_some_and(|status| status.jailed_at.is_some()) || view.validator.status == saga::JAILED;
-            let suspension = jailings::suspension_of(network).filter(|_| !is_jailed);
-            let history = status.map(|status| status.history.as_slice()).unwrap_or_default();
-            let backoff = probation::backoff(view, history).filter(|_| operation == Operation::Activate);
-            let retired = replacement::retired(validator, observed).or_else(|| replacement::key_in_use(observed));
-            let retired = retired.filter(|_| operation == Operation::Rotate);
             if let Some(reason) = keys::problem(validator, observed, address) {
                 plan.stalled = Some(reason);
-            } else if let Some(reason) = suspension.or(backoff).or(retired) {
+            } else if let Some(reason) = delay(validator, observed, account, &operation) {
                 plan.waiting = Some(reason);
             } else if !has_finalizer(validator) && !is_leaving {
                 plan.step = Some(Step::AddFinalizer);
@@ -331,19 +357,39 @@ fn plan_saga(
         }
         Next::Done => plan.is_done = plan.refusal.is_none(),
     }
+
     if let Some(refusal) = plan.refusal.as_ref().filter(|_| !is_leaving) {
-        let rollback = if is_compensated(refusal.step) {
-            if plan.step.is_none() && plan.waiting.is_none() {
-                "; the earlier steps have been rolled back"
-            } else {
-                "; the earlier steps are being rolled back"
-            }
-        } else {
+        let is_idle = plan.step.is_none() && plan.waiting.is_none();
+        let rollback = if !is_compensated(refusal.step) {
             ""
+        } else if is_idle {
+            "; the earlier steps have been rolled back"
+        } else {
+            "; the earlier steps are being rolled back"
         };
         let message =
             format!("the chain rejected {:?}: {}{rollback}. Change the spec to retry", refusal.step, refusal.reason);
         plan.stalled = Some(Reason::new(Code::of(&refusal.reason), message));
+    }
+}
+
+/// Why the saga's next operation must wait.
+fn delay(validator: &Validator, observed: &Observed, account: Account<'_>, operation: &Operation) -> Option<Reason> {
+    // A jailed validator may leave. All others stay unchanged until the jailing is acknowledged.
+    let status = validator.status.as_ref();
+    let is_jailed =
+        status.is_some_and(|status| status.jailed_at.is_some()) || account.view.validator.status == saga::JAILED;
+    if !is_jailed && let Some(suspension) = jailings::suspension_of(account.network) {
+        return Some(suspension);
+    }
+
+    match operation {
+        Operation::Activate => {
+            let history = status.map(|status| status.history.as_slice()).unwrap_or_default();
+            probation::backoff(account.view, history)
+        }
+        Operation::Rotate => replacement::retired(validator, observed).or_else(|| replacement::key_in_use(observed)),
+        _ => None,
     }
 }
 
@@ -383,6 +429,7 @@ fn settle(validator: &Validator, observed: &Observed, view: &OwnerView, pending:
         time: Time(observed.now),
         failure: failure.map(str::to_owned),
     };
+
     if let Some(receipt) = &view.receipt {
         let failure = Some(receipt.failure.as_str()).filter(|failure| !failure.is_empty());
         plan.settled = Some(record(Some(receipt.height), failure));
@@ -390,8 +437,8 @@ fn settle(validator: &Validator, observed: &Observed, view: &OwnerView, pending:
             && saga::classify_failure(pending.step, failure) == FailureKind::Definite
             && Some(pending.generation) == validator.metadata.generation
         {
-            let (step, generation) = (pending.step, pending.generation);
-            plan.refusal = Some(Refusal { step, reason: failure.to_owned(), generation });
+            plan.refusal =
+                Some(Refusal { step: pending.step, reason: failure.to_owned(), generation: pending.generation });
         }
     } else if signed(view.nonce) > pending.nonce {
         plan.settled = Some(record(None, Some(NONCE_USED)));

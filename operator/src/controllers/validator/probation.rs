@@ -22,12 +22,14 @@ pub(super) fn backoff(view: &OwnerView, history: &[SagaRecord]) -> Option<Reason
     if !view.validator.probation_failed || view.policy.admission != Admission::Stake {
         return None;
     }
+
     let since_registration = history.iter().rev().take_while(|record| record.step != SagaStep::RegisterValidator);
     let attempts =
         since_registration.filter(|record| record.step == SagaStep::ActivateValidator && record.failure.is_none());
     let epochs = BACKOFF_EPOCHS << attempts.count().saturating_sub(1).min(DOUBLINGS_MAX);
     let epoch_blocks = view.set.cutoff.saturating_sub(view.before.cutoff);
     let retry_at = view.validator.queued_at.saturating_add(epochs.saturating_mul(epoch_blocks));
+
     (view.height < retry_at).then(|| {
         let message = format!(
             "the chain removed the validator because it missed all its turns as leader during probation; check that its node is in sync and connected to the other validators. The operator activates it again at height {retry_at}"

@@ -145,10 +145,10 @@ pub fn may_rotate(validator: &Validator, node: &str) -> bool {
 /// The node that has replaced this one, if this one belonged to the validator.
 pub fn successor(validator: &Validator, node: &BizraNode) -> Option<String> {
     let name = node.name_any();
-    let was = validator.spec.node_ref.name == name || ownership(&node.metadata, validator) == Ownership::Ours;
-    let is = present(validator) == name || target_node(validator) == name;
-    let validates = present(validator);
-    (was && !is && validates != validator.spec.node_ref.name).then(|| validates.to_owned())
+    let was_used = validator.spec.node_ref.name == name || ownership(&node.metadata, validator) == Ownership::Ours;
+    let current = present(validator);
+    let is_used = current == name || target_node(validator) == name;
+    (was_used && !is_used && current != validator.spec.node_ref.name).then(|| current.to_owned())
 }
 
 /// True if the validator sets that may still be active list no other key of the owner.
@@ -174,14 +174,16 @@ pub fn blocker(validator: &Validator, observed: &Observed) -> Option<Reason> {
     if let Some(reason) = observed.address(validator).and_then(|address| keys::problem(validator, observed, address)) {
         return Some(reason);
     }
+
     // A member with one validator can read the chain again only after that validator is repaired.
     let has_peering = observed.network.as_ref().is_some_and(|network| network.spec.peering.is_some());
     if has_peering && matches!(observed.view, Some(Err(LedgerError::TooFew))) {
         return None;
     }
-    let (Some(address), Some(Ok(view))) = (observed.address(validator), &observed.view) else {
+    let Some((address, Ok(view))) = observed.address(validator).zip(observed.view.as_ref()) else {
         return Some(Reason::new(Code::ChainSilent, "cannot read the owner's account from the chain"));
     };
+
     let chain = &view.validator;
     let fee = view.fee(&address.0, validator.spec.fee.parse().unwrap_or(u64::MAX));
     let (code, message) = if observed.older_duplicate.is_some() {
@@ -205,27 +207,25 @@ pub fn needs_person(code: &Code) -> bool {
 
 /// Decides which node validates and whether it needs a replacement.
 pub fn decide(validator: &Validator, observed: &Observed) -> NodeAssignment {
-    let owner = observed.address(validator).map(|address| address.0);
     let status = validator.status.clone().unwrap_or_default();
-    let in_status = (recorded(validator, status.node.as_ref()), recorded(validator, status.replacement.as_ref()));
-    let (node, replacement) = Volumes::read(validator, observed).complete(in_status.0, in_status.1);
+    let recorded_node = recorded(validator, status.node.as_ref());
+    let recorded_replacement = recorded(validator, status.replacement.as_ref());
+    let (node, replacement) = Volumes::read(validator, observed).complete(recorded_node, recorded_replacement);
     let mut assignment = NodeAssignment {
         node: node.map(str::to_owned),
         replacement: replacement.map(str::to_owned),
-        is_recovered: (node, replacement) != in_status,
+        is_recovered: node != recorded_node || replacement != recorded_replacement,
         ..NodeAssignment::default()
     };
+
     let view = observed.view.as_ref().and_then(|view| view.as_ref().ok()).filter(|_| !assignment.is_recovered);
-    if let (Some(replacement), Some(owner), Some(view), ReportedStatus::Status(polled)) =
-        (&assignment.replacement, &owner, view, &observed.reported)
-        && decode_hex(&polled.public_key).is_some_and(|key: [u8; 32]| is_effective(view, owner, &key))
-    {
-        assignment.node = Some(replacement.clone());
-        assignment.replacement = None;
+    if assignment.replacement.is_some() && view.is_some_and(|view| has_taken_over(validator, observed, view)) {
+        assignment.node = assignment.replacement.take();
     }
     if view.is_some_and(|view| is_back_first(validator, observed, view)) {
         assignment.replacement = None;
     }
+
     let source = target_node(validator);
     if let Some(lost) = lost(validator, observed, source).or_else(|| retired(validator, observed))
         && !assignment.is_recovered
@@ -244,9 +244,11 @@ pub fn decide(validator: &Validator, observed: &Observed) -> NodeAssignment {
         let message = format!("BizraNode {replacement} is replacing {}, whose host is lost", present(validator));
         assignment.reason.get_or_insert_with(|| Reason::new(Code::ReplacingNode, message));
     }
+
     // The current node comes first, because the quorum that finalizes a rotation may need it.
     let needed = assignment.node.iter().chain(&assignment.replacement);
     assignment.wanted = needed.filter_map(|name| build(validator, &observed.related, name)).collect();
+
     let is_needed = |node: &&BizraNode| {
         let name = node.name_any();
         [&assignment.node, &assignment.replacement].into_iter().flatten().any(|needed| *needed == name)
@@ -258,9 +260,17 @@ pub fn decide(validator: &Validator, observed: &Observed) -> NodeAssignment {
     assignment
 }
 
+/// True if the key of the target node is the only one with which the validator can vote.
+fn has_taken_over(validator: &Validator, observed: &Observed, view: &OwnerView) -> bool {
+    let Some(owner) = observed.address(validator) else { return false };
+    let ReportedStatus::Status(polled) = &observed.reported else { return false };
+    decode_hex(&polled.public_key).is_some_and(|key: [u8; 32]| is_effective(view, &owner.0, &key))
+}
+
 /// True if the current node has a host again before its replacement has run, so that the validator can keep its key.
 fn is_back_first(validator: &Validator, observed: &Observed, view: &OwnerView) -> bool {
-    let (related, current) = (&observed.related, present(validator));
+    let related = &observed.related;
+    let current = present(validator);
     let has_host = named(&related.pods, current).is_some_and(|pod| {
         !hosts::host(pod).is_empty() && !hosts::is_unreachable(pod) && pod.metadata.deletion_timestamp.is_none()
     });
@@ -274,14 +284,16 @@ fn is_back_first(validator: &Validator, observed: &Observed, view: &OwnerView) -
 
 /// True if the chain is known to have registered the key of the target node.
 pub fn is_key_registered(observed: &Observed) -> bool {
-    let (Some(Ok(view)), Some(polled)) = (&observed.view, observed.reported.status()) else { return false };
+    let Some(Ok(view)) = &observed.view else { return false };
+    let Some(polled) = observed.reported.status() else { return false };
     hex::encode(&view.validator.consensus_key) == polled.public_key
 }
 
 /// True if no key except the registered one has power or can still get it: no rotation is pending, and the validator
 /// sets that may be active list no other key of the owner.
 pub fn has_one_key(validator: &Validator, observed: &Observed) -> bool {
-    let (Some(owner), Some(Ok(view))) = (observed.address(validator), &observed.view) else { return false };
+    let Some(owner) = observed.address(validator) else { return false };
+    let Some(Ok(view)) = &observed.view else { return false };
     let pending = status_of(validator).and_then(|status| status.transaction.as_ref());
     pending.is_none_or(|pending| pending.step != SagaStep::RotateConsensusKey)
         && has_no_other_key(view, &owner.0, &view.validator.consensus_key)
@@ -311,6 +323,7 @@ pub fn retired(validator: &Validator, observed: &Observed) -> Option<Reason> {
     let key = decode_hex(&observed.reported.status()?.public_key)?;
     let was_used =
         observed.related.genesis_keys.contains(&key) || Volumes::read(validator, observed).may_be_superseded(node);
+
     let message =
         format!("BizraNode {node} has a retired key and no PVC holds the registered one; it needs a replacement");
     let is_retired = is_active && was_used && chain.consensus_key != key;
@@ -329,11 +342,13 @@ fn lost(validator: &Validator, observed: &Observed, node: &str) -> Option<Reason
     let pod = named(&observed.related.pods, node)?;
     let loss = hosts::loss(named(&observed.related.nodes, node)?, pod, &observed.related.claims)
         .filter(|loss| loss.is_certain || matches!(observed.reported, ReportedStatus::Unknown(_)))?;
+
     // During an update, the new template may be what makes the pod unschedulable. A rollback then keeps the key.
     let permit = observed.network.as_ref().and_then(|network| network.status.as_ref()?.permit.as_ref());
     let update =
         permit.filter(|permit| loss.is_certain && permit.purpose == PermitPurpose::Change && permit.node == node);
     let since = update.map_or(loss.since, |permit| loss.since.max(permit.deadline_at.0));
+
     if observed.now.duration_since(since) < SignedDuration::from_secs(i64::from(validator.spec.host_grace_seconds)) {
         return None;
     }
@@ -366,12 +381,14 @@ pub fn build(validator: &Validator, related: &RelatedResources, name: &str) -> O
     let of_spec = &validator.spec.node_ref.name;
     let source = named(&related.nodes, of_spec)?;
     let network = &validator.spec.network_ref;
+
     let mut all_labels = labels::of_node(&network.name, name);
     all_labels.insert(labels::COMPONENT.to_owned(), labels::Component::Validator.label().to_owned());
     let mut annotations = std::collections::BTreeMap::from([(labels::REPLACES.to_owned(), of_spec.clone())]);
     if let Some(image) = source.annotations().get(labels::DEFAULT_IMAGE) {
         annotations.insert(labels::DEFAULT_IMAGE.to_owned(), image.clone());
     }
+
     Some(BizraNode {
         metadata: ObjectMeta {
             name: Some(name.to_owned()),

@@ -1,6 +1,7 @@
 //! Computes a validator's status from spec, observation and outcome. The status is written only if it changed.
 
 use bizra_proto::v1::{NodeStatus, SigningState};
+use bizra_transaction::Address;
 use kube::{Resource as _, ResourceExt as _};
 
 use super::{
@@ -11,7 +12,7 @@ use super::{
     replacement, saga, waits,
 };
 use crate::{
-    api::{Code, UnbondingStake, Validator, ValidatorStatus, condition},
+    api::{Code, SagaRecord, UnbondingStake, Validator, ValidatorStatus, condition},
     controllers::{Context, ReconcileError, signed},
     domain::{
         conditions::{ConditionStatus, Conditions, Reason, ReconcileProgress, condition_events, is_true},
@@ -50,10 +51,12 @@ pub async fn report(
         (_, true) => Reported::Ready,
         (_, false) => Reported::NotReady,
     };
+
     let changed = without_counters(&old) != without_counters(&new);
     if !changed && (old == new || !context.counters_are_due(&uid)) {
         return Ok(reported);
     }
+
     let mut written = validator.clone();
     let events = condition_events(&old.conditions, &new.conditions);
     written.status = Some(new);
@@ -61,17 +64,7 @@ pub async fn report(
     match context.write_status(&written).await {
         Ok(()) => {
             context.reported(&uid);
-            let settled = plan.settled.as_ref().map(|settled| {
-                let id = &settled.transaction_id;
-                let (code, note) = match (&settled.failure, settled.height) {
-                    (None, height) => ("Applied", format!("transaction {id} at height {}", height.unwrap_or(0))),
-                    (Some(failure), _) if failure == NONCE_USED => {
-                        ("Unconfirmed", format!("transaction {id}: its nonce is used, and the nodes have no receipt"))
-                    }
-                    (Some(failure), _) => ("Failed", format!("transaction {id}: {failure}")),
-                };
-                NewEvent::from(Reason::new(Code::of(&format!("{:?}{code}", settled.step)), note))
-            });
+            let settled = plan.settled.as_ref().map(settlement_event);
             for new_event in settled.into_iter().chain(events) {
                 context.recorder.emit(validator.object_ref(&()), new_event);
             }
@@ -80,6 +73,18 @@ pub async fn report(
         Err(kube::Error::Api(response)) if matches!(response.code, 404 | 409) => Ok(Reported::NotReady),
         Err(error) => Err(ReconcileError::Report(error)),
     }
+}
+
+fn settlement_event(settled: &SagaRecord) -> NewEvent {
+    let id = &settled.transaction_id;
+    let (code, note) = match &settled.failure {
+        None => ("Applied", format!("transaction {id} at height {}", settled.height.unwrap_or(0))),
+        Some(failure) if failure == NONCE_USED => {
+            ("Unconfirmed", format!("transaction {id}: its nonce is used, and the nodes have no receipt"))
+        }
+        Some(failure) => ("Failed", format!("transaction {id}: {failure}")),
+    };
+    NewEvent::from(Reason::new(Code::of(&format!("{:?}{code}", settled.step)), note))
 }
 
 /// The part of a status whose changes are written immediately.
@@ -118,23 +123,8 @@ pub fn status(
         stalled: plan.stalled.as_ref(),
         suspended_by: None,
     });
-    let polled = observed.reported.status();
-    match replacement::blocker(validator, observed) {
-        None => {
-            let message = "a lost key can be replaced by key rotation";
-            conditions.set(
-                condition::KEY_REPLACEABLE,
-                ConditionStatus::True,
-                &Reason::new(Code::OwnerCanRotate, message),
-            );
-        }
-        Some(reason) => {
-            let condition_status =
-                if reason.code == Code::ChainSilent { ConditionStatus::Unknown } else { ConditionStatus::False };
-            conditions.set(condition::KEY_REPLACEABLE, condition_status, &reason);
-        }
-    }
-    set_of_chain(&mut conditions, validator, view, address.map(|address| address.0), polled);
+    set_key_replaceable(&mut conditions, validator, observed);
+    set_of_chain(&mut conditions, validator, view, address.map(|address| address.0), observed.reported.status());
 
     let mut open: Vec<Wait<'_>> = outcome.err().map(Wait::retry).into_iter().collect();
     if !is_ready {
@@ -144,11 +134,9 @@ pub fn status(
 
     let transaction = match (outcome, &plan.settled) {
         (Ok(Outcome::Prepared(prepared)), _) => Some(prepared.as_ref().clone()),
-        (_, None) => old.transaction,
+        (_, None) => old.transaction.clone(),
         (_, Some(_)) => None,
     };
-    let of_view = |read: &dyn Fn(&OwnerView) -> String| view.map(read);
-    let member = |view: &OwnerView| address.and_then(|address| view.member(&address.0)).map(|member| member.power);
     ValidatorStatus {
         observed_generation: generation,
         conditions: conditions.finish(),
@@ -158,32 +146,54 @@ pub fn status(
         owner_keys: keys::status(validator, observed),
         node: plan.assignment.node.clone(),
         replacement: plan.assignment.replacement.clone(),
-        public_key: view
-            .map(|view| hex::encode(&view.validator.consensus_key))
-            .filter(|key| !key.is_empty())
-            .or(old.public_key.filter(|_| view.is_none())),
-        power: of_view(&|view| member(view).unwrap_or(0).to_string()).or(old.power),
-        effective_epoch: view.map(|view| signed(view.set.epoch)).or(old.effective_epoch),
-        requested_power_limit: view.map_or(old.requested_power_limit, |view| {
-            let owner = address.filter(|_| observed.older_duplicate.is_none())?;
-            ballots::request(validator, owner, view).map(|limit| limit.to_string())
-        }),
-        stake: of_view(&|view| view.validator.reserved_stake.to_string()).or(old.stake),
-        unbonding: view.map_or(old.unbonding, |view| {
-            let parts = view.validator.unbonding.iter();
-            parts.map(|part| UnbondingStake { epoch: signed(part.epoch), amount: part.amount.to_string() }).collect()
-        }),
-        balance: of_view(&|view| view.balance.to_string()).or(old.balance),
-        // Keep the value while the validator leaves, when the registry no longer has it.
-        jailed_at: view
-            .filter(|view| view.validator.status == saga::JAILED)
-            .map(|view| signed(view.validator.queued_at))
-            .or(old.jailed_at),
-        turns_missed: view.map(|view| signed(view.validator.turns_missed)).or(old.turns_missed),
         transaction,
         refusal: plan.refusal.clone(),
-        history: append_history(old.history, plan.settled.clone()),
+        history: append_history(old.history.clone(), plan.settled.clone()),
+        ..chain_fields(validator, observed, address, old)
     }
+}
+
+/// Updates the fields of `old` that come from the chain. They keep their values while the chain cannot be read.
+fn chain_fields(
+    validator: &Validator,
+    observed: &Observed,
+    address: Option<Address>,
+    old: ValidatorStatus,
+) -> ValidatorStatus {
+    let Some(Ok(view)) = &observed.view else { return old };
+    let record = &view.validator;
+    let member = address.and_then(|address| view.member(&address.0));
+    let requester = address.filter(|_| observed.older_duplicate.is_none());
+    let requested_limit = requester.and_then(|owner| ballots::request(validator, owner, view));
+    let unbonding = record
+        .unbonding
+        .iter()
+        .map(|part| UnbondingStake { epoch: signed(part.epoch), amount: part.amount.to_string() });
+
+    ValidatorStatus {
+        public_key: (!record.consensus_key.is_empty()).then(|| hex::encode(&record.consensus_key)),
+        power: Some(member.map_or(0, |member| member.power).to_string()),
+        effective_epoch: Some(signed(view.set.epoch)),
+        requested_power_limit: requested_limit.map(|limit| limit.to_string()),
+        stake: Some(record.reserved_stake.to_string()),
+        unbonding: unbonding.collect(),
+        balance: Some(view.balance.to_string()),
+        // Keep the value while the validator leaves, when the registry no longer has it.
+        jailed_at: if record.status == saga::JAILED { Some(signed(record.queued_at)) } else { old.jailed_at },
+        turns_missed: Some(signed(record.turns_missed)),
+        ..old
+    }
+}
+
+fn set_key_replaceable(conditions: &mut Conditions<'_>, validator: &Validator, observed: &Observed) {
+    let (condition_status, reason) = match replacement::blocker(validator, observed) {
+        None => {
+            (ConditionStatus::True, Reason::new(Code::OwnerCanRotate, "a lost key can be replaced by key rotation"))
+        }
+        Some(reason) if reason.code == Code::ChainSilent => (ConditionStatus::Unknown, reason),
+        Some(reason) => (ConditionStatus::False, reason),
+    };
+    conditions.set(condition::KEY_REPLACEABLE, condition_status, &reason);
 }
 
 /// Sets the conditions that derive from the chain's state.
@@ -207,6 +217,7 @@ fn set_of_chain(
         }
         return;
     };
+
     let chain = &view.validator;
     let mut set = |type_: &str, holds: bool, code: Code, otherwise: Code, message: String| {
         conditions.set(
@@ -215,26 +226,36 @@ fn set_of_chain(
             &Reason::new(if holds { code } else { otherwise }, message),
         );
     };
+
     let wanted = validator.spec.stake.parse().unwrap_or(u64::MAX);
     let stake = format!("{} of {wanted} base units are reserved", chain.reserved_stake);
     set(condition::STAKE_RESERVED, chain.reserved_stake >= wanted, Code::Reserved, Code::NotReserved, stake);
+
     let registered = if chain.registered {
         format!("registered with node {}, {}", chain.node_name, chain.status)
     } else {
         "the account has no registered validator".to_owned()
     };
     set(condition::REGISTERED, chain.registered, Code::Registered, Code::NotRegistered, registered);
+
     let member = view.member(&owner).filter(|member| member.power > 0);
     let active = match member {
         Some(member) => format!("in the validator set of epoch {} with power {}", view.set.epoch, member.power),
         None => format!("not in the validator set of epoch {}", view.set.epoch),
     };
     set(condition::ACTIVE, member.is_some(), Code::InSet, Code::NotInSet, active);
+
     let is_jailed = chain.status == saga::JAILED;
     let jailed = if is_jailed { "it signed two conflicting votes" } else { "no equivocation is recorded" };
     set(condition::JAILED, is_jailed, Code::Equivocated, Code::NotJailed, jailed.to_owned());
-    let node = replacement::target_node(validator);
-    let (condition_status, reason) = match polled {
+
+    let (condition_status, reason) = key_health(replacement::target_node(validator), &chain.consensus_key, polled);
+    conditions.set(condition::KEY_HEALTHY, condition_status, &reason);
+}
+
+/// The `KeyHealthy` condition, which compares the key that `node` reports with the registered one.
+fn key_health(node: &str, registered_key: &[u8], polled: Option<&NodeStatus>) -> (ConditionStatus, Reason) {
+    match polled {
         None => (
             ConditionStatus::Unknown,
             Reason::new(Code::NodeSilent, format!("BizraNode {node} has not reported its key")),
@@ -245,17 +266,16 @@ fn set_of_chain(
             );
             (ConditionStatus::False, Reason::new(Code::SignedElsewhere, message))
         }
-        Some(polled) if polled.public_key == hex::encode(&chain.consensus_key) => (
+        Some(polled) if polled.public_key == hex::encode(registered_key) => (
             ConditionStatus::True,
             Reason::new(Code::KeyOfNode, format!("the registered key matches the key of BizraNode {node}")),
         ),
-        Some(_) if chain.consensus_key.is_empty() => {
+        Some(_) if registered_key.is_empty() => {
             (ConditionStatus::Unknown, Reason::new(Code::NoKey, "no key is registered".to_owned()))
         }
         Some(_) => (
             ConditionStatus::False,
             Reason::new(Code::AnotherKey, format!("the registered key differs from the key of BizraNode {node}")),
         ),
-    };
-    conditions.set(condition::KEY_HEALTHY, condition_status, &reason);
+    }
 }

@@ -158,6 +158,7 @@ fn affordable(view: &OwnerView, operation: Operation, fee: u64) -> Next {
     if needed <= available && fee <= view.balance {
         return Next::Step(operation);
     }
+
     let missing = needed.saturating_sub(available).max(u128::from(fee.saturating_sub(view.balance)));
     let message = format!(
         "the owner's account has {} and needs {needed} for {:?}; add at least {missing}",
@@ -183,12 +184,14 @@ fn toward_membership(view: &OwnerView, owner: &[u8; 32], node: &str, key: Option
         // Leave first, so that the keys of both nodes are never in the set together.
         return leave(view, owner);
     }
+
     if validator.reserved_stake < stake {
         return Next::Step(Operation::Reserve(stake - validator.reserved_stake));
     }
     if !validator.registered {
         return Next::Step(Operation::Register(node.to_owned()));
     }
+
     let Some(key) = key else {
         // During a replacement, the registered name is not that of the awaited node.
         let message = "waiting for the validator's node to sync and report its key";
@@ -199,12 +202,14 @@ fn toward_membership(view: &OwnerView, owner: &[u8; 32], node: &str, key: Option
         ACTIVE if validator.consensus_key != key => return Next::Step(Operation::Rotate),
         _ => {}
     }
+
     if validator.reserved_stake > stake {
         return release(view, validator.reserved_stake - stake);
     }
     if mature(view) > 0 {
         return Next::Step(Operation::Collect);
     }
+
     let member = view.member(owner);
     let power = validator.power;
     match member {
@@ -217,7 +222,8 @@ fn toward_membership(view: &OwnerView, owner: &[u8; 32], node: &str, key: Option
 /// Explains why the validator set differs from the registry (E3, E4).
 fn queued(view: &OwnerView, held: u64, power: u64) -> Next {
     let total: u128 = view.set.members.iter().map(|member| u128::from(member.power)).sum();
-    let (held, power) = (u128::from(held), u128::from(power));
+    let held = u128::from(held);
+    let power = u128::from(power);
     let after = total.saturating_sub(held).saturating_add(power);
     if Thresholds::of(after).can_halt(power) && power * total > held * after {
         let message = format!(
@@ -225,6 +231,7 @@ fn queued(view: &OwnerView, held: u64, power: u64) -> Next {
         );
         return Next::Wait(Reason::new(Code::ShareTooLarge, message));
     }
+
     if view.policy.admission == Admission::Approval && view.validator.power > view.validator.power_limit {
         return Next::Approval(view.validator.power);
     }

@@ -62,6 +62,23 @@ struct Volume<'a> {
     role: Option<Role>,
 }
 
+impl<'a> Volume<'a> {
+    /// Returns `None` if the PVC is being deleted or does not serve this Validator.
+    fn read(claim: &'a PersistentVolumeClaim, validator: &Validator, observed: &Observed) -> Option<Self> {
+        let node = names::node_of_claim(claim.metadata.name.as_deref()?)?;
+        let annotation = |key| pod::annotation(&claim.metadata, key);
+        let role = Role::ALL.into_iter().find(|role| Some(role.name()) == annotation(labels::VOLUME_ROLE));
+
+        // A user's own node may happen to have the name of a replacement.
+        let is_unrelated = node != validator.spec.node_ref.name
+            && named(&observed.related.nodes, node)
+                .is_some_and(|node| pod::annotation(&node.metadata, labels::REPLACES).is_none());
+        let is_own = !is_unrelated && annotation(labels::VALIDATOR).is_none_or(|name| name == validator.name_any());
+        let is_read = is_own && claim.metadata.deletion_timestamp.is_none() && !planted::is(Bug::VolumesUnread);
+        is_read.then_some(Self { claim, node, role })
+    }
+}
+
 /// The volumes of a validator, without those that serve another Validator.
 pub struct Volumes<'a> {
     validator: &'a Validator,
@@ -75,21 +92,10 @@ pub struct Volumes<'a> {
 impl<'a> Volumes<'a> {
     /// Reads the record from the validator's related PVCs.
     pub fn read(validator: &'a Validator, observed: &'a Observed) -> Self {
-        let volume = |claim: &'a PersistentVolumeClaim| {
-            let node = names::node_of_claim(claim.metadata.name.as_deref()?)?;
-            let annotation = |key| pod::annotation(&claim.metadata, key);
-            // A user's own node may happen to have the name of a replacement.
-            let is_unrelated = node != validator.spec.node_ref.name
-                && named(&observed.related.nodes, node)
-                    .is_some_and(|node| pod::annotation(&node.metadata, labels::REPLACES).is_none());
-            let is_own = !is_unrelated && annotation(labels::VALIDATOR).is_none_or(|name| name == validator.name_any());
-            let role = Role::ALL.into_iter().find(|role| Some(role.name()) == annotation(labels::VOLUME_ROLE));
-            let is_read = is_own && claim.metadata.deletion_timestamp.is_none() && !planted::is(Bug::VolumesUnread);
-            is_read.then_some(Volume { claim, node, role })
-        };
+        let all = observed.related.claims.iter().filter_map(|claim| Volume::read(claim, validator, observed)).collect();
         let is_confirmed = present(validator) == target_node(validator) && is_key_registered(observed);
         let is_settled = is_confirmed && has_one_key(validator, observed);
-        Self { validator, all: observed.related.claims.iter().filter_map(volume).collect(), is_confirmed, is_settled }
+        Self { validator, all, is_confirmed, is_settled }
     }
 
     /// True if this node's volume is retired or abandoned.
@@ -122,24 +128,27 @@ impl<'a> Volumes<'a> {
         (node, replacement.filter(in_use).filter(is_other).or_else(recorded).or_else(unrecorded))
     }
 
+    /// The role that a volume should have. `None` if its record stays as it is.
+    fn wanted_role(&self, volume: &Volume<'_>, assignment: &NodeAssignment) -> Option<Role> {
+        let current = assignment.node.as_ref().unwrap_or(&self.validator.spec.node_ref.name);
+        if volume.node == current {
+            let is_discarded = volume.role.is_some_and(Role::is_discarded);
+            return (!is_discarded || self.is_confirmed).then_some(Role::Current);
+        }
+        if Some(volume.node) == assignment.replacement.as_deref() {
+            return Some(Role::Replacement);
+        }
+
+        let may_get_power = matches!(volume.role, Some(Role::Replacement | Role::Abandoned)) && !self.is_settled;
+        if may_get_power && !planted::is(Bug::RetiredEarly) {
+            return Some(Role::Abandoned);
+        }
+        (volume.role.is_some() || assignment.node.is_some() || self.is_confirmed).then_some(Role::Retired)
+    }
+
     /// The next write that brings the record in line with the assignment.
     pub fn next_write(&self, assignment: &NodeAssignment) -> Option<Write> {
-        let current = assignment.node.as_ref().unwrap_or(&self.validator.spec.node_ref.name);
-        let wanted = |volume: &Volume<'_>| {
-            if volume.node == current {
-                (!volume.role.is_some_and(Role::is_discarded) || self.is_confirmed).then_some(Role::Current)
-            } else if Some(volume.node) == assignment.replacement.as_deref() {
-                Some(Role::Replacement)
-            } else if matches!(volume.role, Some(Role::Replacement | Role::Abandoned))
-                && !self.is_settled
-                && !planted::is(Bug::RetiredEarly)
-            {
-                Some(Role::Abandoned)
-            } else {
-                (volume.role.is_some() || assignment.node.is_some() || self.is_confirmed).then_some(Role::Retired)
-            }
-        };
-        let changes = self.all.iter().filter_map(|volume| Some((wanted(volume)?, volume)));
+        let changes = self.all.iter().filter_map(|volume| Some((self.wanted_role(volume, assignment)?, volume)));
         let (role, volume) =
             changes.filter(|(role, volume)| volume.role != Some(*role)).min_by_key(|(role, _)| *role)?;
         let annotations = json!({labels::VALIDATOR: self.validator.name_any(), labels::VOLUME_ROLE: role.name()});

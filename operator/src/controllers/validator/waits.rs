@@ -18,12 +18,14 @@ pub(super) fn readiness<'a>(validator: &Validator, observed: &'a Observed, cause
     if spec.reconciliation == Reconciliation::Paused || spec.activity == Activity::Hibernated {
         return None;
     }
+
     let history = validator.status.iter().flat_map(|status| &status.history);
     let applied = history.filter(|record| record.failure.is_none() && !record.step.is_ballot());
     let view = observed.view.as_ref().and_then(|view| view.as_ref().ok());
     let awaited = view.filter(|view| needs_only_blocks(validator, observed, view, cause));
     let needs_node = matches!(cause.code, Code::NodeNotReady | Code::ReplacingNode | Code::ChainSilent);
     let node = named(&observed.related.nodes, replacement::target_node(validator)).filter(|_| needs_node);
+
     let wait = Wait::new(condition::READY, cause.clone())
         .on(node.map(BizraNode::view))
         .measure(applied.filter_map(|record| record.height).max())

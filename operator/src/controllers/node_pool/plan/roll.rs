@@ -80,6 +80,7 @@ impl Planner<'_> {
         for member in members.iter().filter(|member| member.is_in_place() && member.runs()) {
             rollout.note_in_sync(&member.name, &member.assigned);
         }
+
         let deadline = SignedDuration::from_secs(i64::from(network.spec.update_deadline_seconds));
         let overdue = members.iter().filter(|member| !member.runs_previous_pod()).filter(|member| {
             member.assigned == rollout.target && !member.is_in_place() && member.late_for(self.observed.now) > deadline
@@ -102,7 +103,8 @@ impl Planner<'_> {
 
     /// Names of the nodes that get another template now.
     pub(super) fn nodes_to_update<'m>(&mut self, members: &'m [Member<'_>], rollout: &Rollout) -> BTreeSet<&'m str> {
-        let (target, mut to_update) = (&rollout.target, BTreeSet::new());
+        let target = &rollout.target;
+        let mut to_update = BTreeSet::new();
         let (current, mut outdated): (Vec<&Member<'_>>, Vec<&Member<'_>>) =
             members.iter().partition(|member| member.assigned == rollout.destination(&member.assigned));
         if let Some(failure) = rollout.failure() {
@@ -113,15 +115,18 @@ impl Planner<'_> {
         if outdated.is_empty() {
             return to_update;
         }
+
         if self.plan.hibernated.is_some() {
             // No node is running that could test the new template.
             self.wait(Code::Hibernated, format!("revision {target} will be rolled out when the network resumes"));
             return to_update;
         }
+
         let late: Vec<&Member<'_>> = current.into_iter().filter(|member| !member.is_in_place()).collect();
         let bound = usize::try_from(self.pool.spec.max_unavailable).unwrap_or(1).max(1);
         let mut unavailable = members.iter().filter(|member| !member.is_in_place()).count();
         let mut on_trial = late.len();
+
         // Unhealthy nodes first, then the highest ordinal.
         outdated.sort_by_key(|member| (member.is_in_place(), Reverse(member.ordinal)));
         for member in outdated {
@@ -136,6 +141,7 @@ impl Planner<'_> {
             }
             to_update.insert(member.name.as_str());
         }
+
         let message = if let Some(member) = late.first() {
             format!("waiting for {} to be in sync with revision {target}: {}", member.name, member.not_ready_reason())
         } else {
