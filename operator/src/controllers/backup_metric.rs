@@ -21,7 +21,8 @@ type Ages = BTreeMap<[String; 3], i64>;
 
 /// Updates the gauge forever.
 pub(super) async fn export(context: &Context) {
-    let (gauge, mut exported) = (&context.metrics.backup_age, Ages::new());
+    let gauge = &context.metrics.backup_age;
+    let mut exported = Ages::new();
     loop {
         let networks = context.caches.networks.all().into_iter();
         let running = networks.filter(|network| {
@@ -30,6 +31,7 @@ pub(super) async fn export(context: &Context) {
                 && network.status.as_ref().is_some_and(|status| status.genesis_hash.is_some())
         });
         let current: Ages = running.flat_map(|network| ages(context, &network)).collect();
+
         // The gauge is not reset, because a scrape that misses a series restarts its alert's timer.
         for gone in exported.keys().filter(|series| !current.contains_key(*series)) {
             let _ = gauge.remove_label_values(gone);
@@ -37,6 +39,7 @@ pub(super) async fn export(context: &Context) {
         for (series, age) in &current {
             gauge.with_label_values(series).set(*age);
         }
+
         exported = current;
         tokio::time::sleep(INTERVAL).await;
     }
@@ -44,8 +47,12 @@ pub(super) async fn export(context: &Context) {
 
 /// Uses the latest polls, because a status can be older than the age at which a backup is behind.
 fn ages(context: &Context, network: &Network) -> Ages {
-    let ((namespace, name), caches, now) = (key_of(network), &context.caches, Timestamp::now());
-    let (pools, mut nodes) = (caches.pools.of_network(&namespace, &name), caches.nodes.of_network(&namespace, &name));
+    let (namespace, name) = key_of(network);
+    let caches = &context.caches;
+    let now = Timestamp::now();
+
+    let pools = caches.pools.of_network(&namespace, &name);
+    let mut nodes = caches.nodes.of_network(&namespace, &name);
     nodes.retain(|node| node.spec.template.backup.is_some());
     let pods = nodes.iter().filter_map(|node| caches.pods.last_watched(&key_of(node.as_ref())));
     let pods: Vec<_> = pods.map(Arc::unwrap_or_clone).collect();

@@ -246,46 +246,54 @@ impl Cached for Pod {
 
     fn prune(&mut self) {
         prune_metadata(self);
-        if let Some(status) = self.status.take() {
-            let bare = |container: ContainerStatus| ContainerStatus {
-                name: container.name,
-                state: container.state,
-                last_state: container.last_state,
-                restart_count: container.restart_count,
-                started: container.started,
-                ..ContainerStatus::default()
-            };
-            let all_bare = |containers: Vec<ContainerStatus>| containers.into_iter().map(bare).collect();
-            self.status = Some(PodStatus {
-                phase: status.phase,
-                reason: status.reason,
-                pod_ip: status.pod_ip,
-                host_ip: status.host_ip,
-                conditions: status.conditions,
-                init_container_statuses: status.init_container_statuses.map(all_bare),
-                container_statuses: status.container_statuses.map(all_bare),
-                ..PodStatus::default()
-            });
-        }
-        let Some(spec) = self.spec.take() else { return };
-        let bare = |container: Container| {
-            let env = container
-                .env
-                .into_iter()
-                .flatten()
-                .find(|variable| variable.name == backup::URL_VARIABLE)
-                .map(|url| vec![url]);
-            Container { name: container.name, image: container.image, env, ..Container::default() }
-        };
-        let init_containers = spec.init_containers.map(|containers| containers.into_iter().map(bare).collect());
-        self.spec = Some(PodSpec {
-            containers: spec.containers.into_iter().map(bare).collect(),
-            init_containers,
-            image_pull_secrets: spec.image_pull_secrets,
-            node_name: spec.node_name,
-            termination_grace_period_seconds: spec.termination_grace_period_seconds,
-            ..PodSpec::default()
-        });
+        self.status = self.status.take().map(pruned_status);
+        self.spec = self.spec.take().map(pruned_spec);
+    }
+}
+
+fn pruned_status(status: PodStatus) -> PodStatus {
+    let prune_all = |containers: Vec<ContainerStatus>| containers.into_iter().map(pruned_container_status).collect();
+    PodStatus {
+        phase: status.phase,
+        reason: status.reason,
+        pod_ip: status.pod_ip,
+        host_ip: status.host_ip,
+        conditions: status.conditions,
+        init_container_statuses: status.init_container_statuses.map(prune_all),
+        container_statuses: status.container_statuses.map(prune_all),
+        ..PodStatus::default()
+    }
+}
+
+fn pruned_container_status(container: ContainerStatus) -> ContainerStatus {
+    ContainerStatus {
+        name: container.name,
+        state: container.state,
+        last_state: container.last_state,
+        restart_count: container.restart_count,
+        started: container.started,
+        ..ContainerStatus::default()
+    }
+}
+
+fn pruned_spec(spec: PodSpec) -> PodSpec {
+    PodSpec {
+        containers: spec.containers.into_iter().map(pruned_container).collect(),
+        init_containers: spec.init_containers.map(|containers| containers.into_iter().map(pruned_container).collect()),
+        image_pull_secrets: spec.image_pull_secrets,
+        node_name: spec.node_name,
+        termination_grace_period_seconds: spec.termination_grace_period_seconds,
+        ..PodSpec::default()
+    }
+}
+
+fn pruned_container(container: Container) -> Container {
+    let backup_url = container.env.into_iter().flatten().find(|variable| variable.name == backup::URL_VARIABLE);
+    Container {
+        name: container.name,
+        image: container.image,
+        env: backup_url.map(|url| vec![url]),
+        ..Container::default()
     }
 }
 

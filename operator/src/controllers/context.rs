@@ -107,6 +107,8 @@ fn edits(network: &Network) -> Edits {
 /// Initial and maximum backoff after a failure.
 const BACKOFF_INITIAL: Duration = Duration::from_millis(500);
 const BACKOFF_MAX: Duration = Duration::from_mins(2);
+/// Keeps the exponent from overflowing. The backoff reaches its maximum earlier.
+const BACKOFF_DOUBLINGS_MAX: u32 = 10;
 
 /// Minimum interval between status writes during an object's first startup.
 pub(super) const STARTUP_REPORT_INTERVAL: Duration = Duration::from_secs(5);
@@ -133,10 +135,18 @@ impl Context {
         probes: Arc<Probes>,
         metrics: Metrics,
     ) -> Self {
-        let next_counters_at = Mutex::new(Instant::now());
-        let (caches, states) = (Caches::default(), Mutex::default());
-        let (shared_reads, busy_at) = (SharedReads::default(), Mutex::default());
-        Self { client, settings, recorder, probes, metrics, caches, shared_reads, next_counters_at, busy_at, states }
+        Self {
+            client,
+            settings,
+            recorder,
+            probes,
+            metrics,
+            caches: Caches::default(),
+            shared_reads: SharedReads::default(),
+            next_counters_at: Mutex::new(Instant::now()),
+            busy_at: Mutex::default(),
+            states: Mutex::default(),
+        }
     }
 
     /// Whether this operator has claimed the network. True also if the network is missing. Two operators managing one
@@ -171,7 +181,8 @@ impl Context {
             state.failures = state.failures.saturating_add(1);
             state.failures
         });
-        let wait = BACKOFF_INITIAL.saturating_mul(1 << failures.saturating_sub(1).min(10)).min(BACKOFF_MAX);
+        let doublings = failures.saturating_sub(1).min(BACKOFF_DOUBLINGS_MAX);
+        let wait = BACKOFF_INITIAL.saturating_mul(1 << doublings).min(BACKOFF_MAX);
         jittered(wait, uid)
     }
 
@@ -227,7 +238,10 @@ impl Context {
 
     /// Records that the status was written.
     pub fn reported(&self, uid: &str) {
-        self.state(uid, |state| (state.reported_at, state.has_more_to_report) = (Some(Instant::now()), false));
+        self.state(uid, |state| {
+            state.reported_at = Some(Instant::now());
+            state.has_more_to_report = false;
+        });
     }
 
     /// Records how long an object waited for a worker.
@@ -274,8 +288,8 @@ impl Context {
         let result = settled(execute(&self.client, completed.as_deref().unwrap_or(write)), record_write, |result| {
             result.as_ref().map_or(PendingWrite::Unknown, |done| done.pending_write.clone())
         });
-        let result = result.await;
-        let result = result.map(|done| done.outcome);
+        let result = result.await.map(|done| done.outcome);
+
         let label = match &result {
             Ok(WriteOutcome::Written) => "written",
             Ok(WriteOutcome::Superseded) => "superseded",
@@ -291,13 +305,16 @@ impl Context {
     pub async fn write_status<K: CachedKind + Serialize>(&self, object: &K) -> Result<(), kube::Error> {
         let api: Api<K> = Api::namespaced(self.client.clone(), &object.namespace().unwrap_or_default());
         let record_write = |pending_write| K::cache(&self.caches).record_write(key_of(object), pending_write);
-        let (name, parameters) = (object.name_any(), PostParams::default());
+        let name = object.name_any();
+        let parameters = PostParams::default();
+
         let unbound = planted::is(Bug::StatusUnbound).then(|| {
             let mut object = object.clone();
             object.meta_mut().resource_version = None;
             object
         });
         let object = unbound.as_ref().unwrap_or(object);
+
         let result = settled(api.replace_status(&name, &parameters, object), record_write, |result| {
             let version = result.as_ref().ok().and_then(kube::ResourceExt::resource_version);
             version.map_or(PendingWrite::Unknown, |version| PendingWrite::Version { version, is_report: true })
@@ -321,6 +338,7 @@ async fn settled<T>(
             (self.record_write)(self.pending_write.clone());
         }
     }
+
     let mut unsettled = Unsettled { record_write, pending_write: PendingWrite::Unknown };
     let result = write.await;
     unsettled.pending_write = pending_write(&result);

@@ -32,7 +32,8 @@ impl Remaining<'_> {
         self.uids.extend(object.uid());
         if self.blocker.is_none() && object.meta().deletion_timestamp.is_some() {
             self.blocker = object.finalizers().iter().find(|name| name.as_str() != FOREGROUND).map(|finalizer| {
-                let (kind, name) = (K::kind(&()), object.name_any());
+                let kind = K::kind(&());
+                let name = object.name_any();
                 format!("finalizer {finalizer} of {kind} {name}; check the controller that removes it")
             });
         }
@@ -49,9 +50,11 @@ impl Remaining<'_> {
 
 /// What blocks the deletion, and how many objects remain.
 fn inspect<K: CachedKind>(caches: &Caches, object: &K) -> (Reason, usize) {
-    let (namespace, network) = (object.namespace().unwrap_or_default(), object.network().unwrap_or_default());
+    let namespace = object.namespace().unwrap_or_default();
+    let network = object.network().unwrap_or_default();
     let mut remaining = Remaining { namespace: &namespace, network, uids: BTreeSet::new(), blocker: None };
     remaining.add(object);
+
     // Owners precede their dependents.
     remaining.add_owned(&caches.pools);
     remaining.add_owned(&caches.validators);
@@ -63,6 +66,7 @@ fn inspect<K: CachedKind>(caches: &Caches, object: &K) -> (Reason, usize) {
     remaining.add_owned(&caches.budgets);
     remaining.add_owned(&caches.deployments);
     remaining.add_owned(&caches.autoscalers);
+
     let blocker = remaining.blocker.as_deref().unwrap_or("dependents; check for terminating pods and their hosts");
     (Reason::new(Code::DeletionBlocked, format!("the deletion is waiting for {blocker}")), remaining.uids.len())
 }
@@ -78,6 +82,7 @@ pub(super) fn with_wait<K: CachedKind + Tracked>(
     if now < object.meta().deletion_timestamp.as_ref()?.0 + deadline.check_interval() {
         return None;
     }
+
     let (cause, count) = inspect(caches, object);
     let old = object.view();
     let mut conditions = Conditions::amending(old.conditions, object.meta().generation.unwrap_or(0), now);

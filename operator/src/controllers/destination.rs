@@ -27,6 +27,8 @@ use crate::{
 const LAG_MAX: SignedDuration = SignedDuration::from_secs(120);
 /// Maximum length of a node's error in the condition.
 const ERROR_MAX_BYTES: usize = 1024;
+/// Length of a block hash in hexadecimal.
+const BLOCK_HASH_BYTES: usize = 64;
 
 /// A node that is meant to write a backup.
 pub(super) struct Writer<'a> {
@@ -85,7 +87,7 @@ impl<'a> Destination<'a> {
             url,
             earliest_height: (report.earliest_height > 0).then(|| signed(report.earliest_height)),
             height: signed(report.height),
-            block_hash: shorten(&report.block_hash, 64),
+            block_hash: shorten(&report.block_hash, BLOCK_HASH_BYTES),
             time: Time(Timestamp::from_second(signed(report.time_milliseconds / 1000)).unwrap_or_default()),
             snapshot_height: signed(report.snapshot_height),
         })
@@ -102,12 +104,14 @@ impl<'a> Destination<'a> {
             let reason = Reason::new(Code::Hibernated, "the backup node is stopped with the network");
             return (ConditionStatus::Unknown, reason);
         }
+
         // Otherwise every restart of the operator would report an outage.
         if let Some(old) = find(old, condition::BACKUP_CURRENT)
             .filter(|old| old.status != "Unknown" && network.is_some() && self.awaits_first_poll())
         {
             return ((old.status == "True").into(), old.into());
         }
+
         match self.fault(now) {
             Some(fault) => (ConditionStatus::False, fault),
             None => (ConditionStatus::True, Reason::new(Code::BackupWritten, "the backup can restore a recent block")),
@@ -130,6 +134,7 @@ impl<'a> Destination<'a> {
         let is_old = self.status().is_none_or(|status| now.duration_since(status.time.0) > LAG_MAX);
         let lacks_seed =
             self.spec.owner_seed == OwnerSeedBackup::Encrypted && (self.seed_error.is_some() || !report.has_owner_seed);
+
         let (code, message) = match report.fault() {
             BackupFault::UploadFailed => (Code::UploadRejected, stable(&report.error)),
             BackupFault::OtherChain => (Code::GenesisMismatch, report.error.clone()),

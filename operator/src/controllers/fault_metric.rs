@@ -26,13 +26,17 @@ const FAULTS: [(&str, &str); 8] = [
 
 /// Updates the gauge from an object's conditions. `conditions` returns an empty slice for kinds that have none.
 pub(super) fn export<K: CachedKind>(change: &Change<K>, conditions: fn(&K) -> &[Condition], gauge: &IntGaugeVec) {
-    let (before, now) = (faults(change.old.as_deref(), conditions), faults(change.new.as_deref(), conditions));
+    let before = faults(change.old.as_deref(), conditions);
+    let now = faults(change.new.as_deref(), conditions);
     // The common case: this function runs for every change to every object.
     if before == now {
         return;
     }
+
     let Some(object) = change.new.as_ref().or(change.old.as_ref()) else { return };
-    let (kind, namespace, name) = (K::kind(&()), object.namespace().unwrap_or_default(), object.name_any());
+    let kind = K::kind(&());
+    let namespace = object.namespace().unwrap_or_default();
+    let name = object.name_any();
     let series = |(type_, reason): &(&str, &str)| [&namespace, &*kind, &name, *type_, *reason].map(ToOwned::to_owned);
     for gone in before.difference(&now) {
         // The series exists: it was added by the change that reported the fault.

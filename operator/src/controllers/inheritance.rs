@@ -27,6 +27,7 @@ pub(super) fn complete(caches: &Caches, write: &Write) -> Option<Write> {
     if manifest.target.kind() == "Secret" {
         return None;
     }
+
     let metadata = &manifest.body["metadata"];
     let network = source(caches, metadata["namespace"].as_str()?, metadata["labels"][labels::NETWORK].as_str()?)?;
     let mut metadata: ObjectMeta = serde_json::from_value(metadata.clone()).ok()?;
@@ -54,6 +55,7 @@ pub(super) fn updates(caches: &Caches, network: &Network) -> Vec<Write> {
     if is_unset && !caches.services.last_watched(&marker).is_some_and(|live| inherited::is_present(&live.metadata)) {
         return Vec::new();
     }
+
     let mut writes = [
         patches(&caches.pools, network),
         patches(&caches.nodes, network),

@@ -36,6 +36,7 @@ pub fn known(network: &Network, observed: &Observed) -> Vec<Jailing> {
             || reported.iter().any(|reported| reported.id == jailing.id)
             || observed.nodes.iter().any(|node| has_key(node, None, &jailing.public_key))
     };
+
     let mut known = network.status.as_ref().map(|status| status.jailings.clone()).unwrap_or_default();
     known.retain(is_needed);
     let new = reported.iter().filter(|reported| known.iter().all(|known| known.id != reported.id));
@@ -47,10 +48,16 @@ pub fn known(network: &Network, observed: &Observed) -> Vec<Jailing> {
 
 fn of_validator(validator: &Validator) -> Option<Jailing> {
     let status = validator.status.as_ref()?;
-    let (public_key, height) = (status.public_key.clone()?, status.jailed_at?);
-    let (validator, node) = (validator.name_any(), replacement::present(validator).to_owned());
-    let id = format!("{public_key}@{height}");
-    Some(Jailing { id, validator, node, public_key, height, fence_withheld: false })
+    let public_key = status.public_key.clone()?;
+    let height = status.jailed_at?;
+    Some(Jailing {
+        id: format!("{public_key}@{height}"),
+        validator: validator.name_any(),
+        node: replacement::present(validator).to_owned(),
+        public_key,
+        height,
+        fence_withheld: false,
+    })
 }
 
 /// Withholds the fence from jailings whose nodes the chain needs for a quorum. An existing fence is never withdrawn.
@@ -65,6 +72,7 @@ pub fn bounded(
         |jailing: &Jailing| recorded.iter().any(|recorded| recorded.id == jailing.id && !recorded.fence_withheld);
     let mut fenced: BTreeSet<String> =
         jailings.iter().filter(|jailing| is_fenced(jailing)).flat_map(|jailing| holders(jailing, observed)).collect();
+
     for jailing in jailings.iter_mut().filter(|jailing| !is_fenced(jailing)) {
         let mut nodes = holders(jailing, observed);
         if nodes.is_empty() {

@@ -34,6 +34,7 @@ pub(super) async fn check<K: CachedKind + Tracked>(
     if error.is_none() && is_waiting != Some(true) {
         return again;
     }
+
     let network = network_of(context, object);
     let deadline = Deadline::of(network.as_deref());
     if let Some(error) = error
@@ -89,6 +90,7 @@ fn with_failure<K: CachedKind + Tracked>(
     // The stall of an earlier spec would hide the failure.
     kept.retain(|one| one.type_ != condition::STALLED || one.observed_generation == generation);
     let mut conditions = Conditions::amending(&kept, generation.unwrap_or(0), now);
+
     let wait = Wait::new(condition::RECONCILING, Reason::new(Code::ReconcileFailed, error.to_string()));
     let mut waits = deadline.enforce(&mut conditions, old.waits, [wait]);
     waits.extend(old.waits.iter().filter(|other| other.condition != condition::RECONCILING).cloned());
@@ -97,7 +99,8 @@ fn with_failure<K: CachedKind + Tracked>(
 
 /// The object with these conditions and waits, if that is a change.
 pub(super) fn amended<K: Clone + Tracked>(object: &K, conditions: Conditions<'_>, waits: Vec<WaitStatus>) -> Option<K> {
-    let (old, conditions) = (object.view(), conditions.finish());
+    let old = object.view();
+    let conditions = conditions.finish();
     (conditions != old.conditions || waits != old.waits).then(|| {
         let mut changed = object.clone();
         changed.record(conditions, waits);

@@ -61,6 +61,7 @@ async fn read<K: CachedKind>(
 ) -> Result<Option<K>, ReconcileError> {
     let cache = K::cache(&context.caches);
     let key = (namespace.to_owned(), name.to_owned());
+
     if source == Source::Cache {
         let mut lookup = cache.lookup(&key);
         if matches!(lookup, Lookup::Behind) && without_slot(cache.catch_up(&key, CATCH_UP_TIMEOUTS)).await {
@@ -77,6 +78,7 @@ async fn read<K: CachedKind>(
             return Ok(found);
         }
     }
+
     context.metrics.cache_reads.with_label_values(&["live"]).inc();
     let before = cache.before();
     let mut live = get::<K>(&context.client, namespace, name, what).await?;
@@ -111,6 +113,7 @@ pub(super) async fn of_network_or_named<K: CachedKind>(
         let is_selected = |object: &K| object.network() == Some(network) || names.contains(&object.name_any());
         return live(context, namespace, "", what, is_selected).await;
     }
+
     let mut objects: Vec<K> = of_network(context, source, namespace, network, what).await?;
     for name in names {
         if named(&objects, name).is_none() {
@@ -120,8 +123,8 @@ pub(super) async fn of_network_or_named<K: CachedKind>(
     Ok(objects)
 }
 
-/// Reads the objects of a network whose names match `is_meant`. In a network of a hundred nodes, most are irrelevant to
-/// a given validator.
+/// Reads the objects of a network whose names match `is_selected`. In a network of a hundred nodes, most are irrelevant
+/// to a given validator.
 pub(super) async fn some_of_network<K: CachedKind>(
     context: &Context,
     source: Source,
@@ -129,29 +132,32 @@ pub(super) async fn some_of_network<K: CachedKind>(
     what: &'static str,
     is_selected: impl Fn(&str) -> bool,
 ) -> Result<Vec<K>, ReconcileError> {
-    let cache = K::cache(&context.caches);
-    if source == Source::Cache {
-        context.metrics.cache_reads.with_label_values(&["cached"]).inc();
-        let objects = cache.some_of_network(namespace, network, &is_selected).into_iter();
-        let mut objects: Vec<K> = objects.map(Arc::unwrap_or_clone).collect();
-        // Objects that this process wrote are read individually if the watch has not delivered them in time.
-        for key in cache.behind(namespace).into_iter().filter(|key| is_selected(&key.1)) {
-            let position = objects.iter().position(|object| key_of(object) == key);
-            let now = one::<K>(context, source, namespace, &key.1, what).await?;
-            let now = now.filter(|object| object.network() == Some(network));
-            match (position, now) {
-                (Some(index), Some(now)) => objects[index] = now,
-                (Some(index), None) => drop(objects.remove(index)),
-                (None, Some(now)) => objects.push(now),
-                (None, None) => {}
-            }
-        }
-        objects.sort_by_key(kube::ResourceExt::name_any);
-        return Ok(objects);
+    if source == Source::Live {
+        let selector = if K::SELECTOR.is_empty() { String::new() } else { format!("{}={network}", labels::NETWORK) };
+        let is_selected = |object: &K| object.network() == Some(network) && is_selected(&object.name_any());
+        return live(context, namespace, &selector, what, is_selected).await;
     }
-    let selector = if K::SELECTOR.is_empty() { String::new() } else { format!("{}={network}", labels::NETWORK) };
-    let is_selected = |object: &K| object.network() == Some(network) && is_selected(&object.name_any());
-    live(context, namespace, &selector, what, is_selected).await
+
+    context.metrics.cache_reads.with_label_values(&["cached"]).inc();
+    let cache = K::cache(&context.caches);
+    let objects = cache.some_of_network(namespace, network, &is_selected).into_iter();
+    let mut objects: Vec<K> = objects.map(Arc::unwrap_or_clone).collect();
+
+    // Objects that this process wrote are read individually if the watch has not delivered them in time.
+    for key in cache.behind(namespace).into_iter().filter(|key| is_selected(&key.1)) {
+        let position = objects.iter().position(|object| key_of(object) == key);
+        let now = one::<K>(context, source, namespace, &key.1, what).await?;
+        let now = now.filter(|object| object.network() == Some(network));
+        match (position, now) {
+            (Some(index), Some(now)) => objects[index] = now,
+            (Some(index), None) => drop(objects.remove(index)),
+            (None, Some(now)) => objects.push(now),
+            (None, None) => {}
+        }
+    }
+
+    objects.sort_by_key(kube::ResourceExt::name_any);
+    Ok(objects)
 }
 
 /// The matching objects from one live list, pruned as in the cache.

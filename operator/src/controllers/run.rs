@@ -77,6 +77,7 @@ pub async fn run(
     } else {
         context.settings.namespaces.iter().cloned().map(Some).collect()
     };
+
     for namespace in &namespaces {
         watch::<Network>(&mut watches, &context, &queues, namespace.as_ref(), &listed);
         watch::<NodePool>(&mut watches, &context, &queues, namespace.as_ref(), &listed);
@@ -90,12 +91,14 @@ pub async fn run(
         watch::<PodDisruptionBudget>(&mut watches, &context, &queues, namespace.as_ref(), &listed);
     }
     let lists = u32::try_from(watches.len()).unwrap_or(u32::MAX);
+
     // Do not wait for these: RBAC roles from earlier versions do not allow them, and only gateways need them.
     let unawaited = Arc::new(Semaphore::new(0));
     for namespace in &namespaces {
         watch::<Deployment>(&mut watches, &context, &queues, namespace.as_ref(), &unawaited);
         watch::<HorizontalPodAutoscaler>(&mut watches, &context, &queues, namespace.as_ref(), &unawaited);
     }
+
     let working = async {
         // Wait for the initial lists. A plan must not be made from incomplete caches.
         tokio::select! {
@@ -112,6 +115,7 @@ pub async fn run(
             backup_metric::export(&context)
         );
     };
+
     tokio::select! {
         result = working => result,
         () = background => Err(RunError::Ended("background task")),
@@ -127,7 +131,9 @@ fn watch<K: Wakes>(
     namespace: Option<&String>,
     listed: &Arc<Semaphore>,
 ) {
-    let (context, queues, listed) = (Arc::clone(context), Arc::clone(queues), Arc::clone(listed));
+    let context = Arc::clone(context);
+    let queues = Arc::clone(queues);
+    let listed = Arc::clone(listed);
     let namespace = namespace.cloned();
     watches.spawn(async move {
         let cache = K::cache(&context.caches);
@@ -141,12 +147,11 @@ fn watch<K: Wakes>(
 
 /// Reconciles all kinds until stopped.
 async fn work_until(context: &Arc<Context>, queues: &Arc<Queues>, stop: &Stop) -> Result<(), RunError> {
-    let all = (context, queues, stop);
     tokio::try_join!(
-        work("Network", |queues| &queues.networks, all, network::reconcile),
-        work("NodePool", |queues| &queues.pools, all, node_pool::reconcile),
-        work("BizraNode", |queues| &queues.nodes, all, bizra_node::reconcile),
-        work("Validator", |queues| &queues.validators, all, validator::reconcile),
+        work("Network", |queues| &queues.networks, context, queues, stop, network::reconcile),
+        work("NodePool", |queues| &queues.pools, context, queues, stop, node_pool::reconcile),
+        work("BizraNode", |queues| &queues.nodes, context, queues, stop, bizra_node::reconcile),
+        work("Validator", |queues| &queues.validators, context, queues, stop, validator::reconcile),
     )
     .map(drop)
 }
@@ -155,7 +160,9 @@ async fn work_until(context: &Arc<Context>, queues: &Arc<Queues>, stop: &Stop) -
 async fn work<K, F>(
     kind: &'static str,
     queue: fn(&Queues) -> &Queue,
-    (context, queues, stop): (&Arc<Context>, &Arc<Queues>, &Stop),
+    context: &Arc<Context>,
+    queues: &Arc<Queues>,
+    stop: &Stop,
     reconcile: fn(Arc<K>, Arc<Context>) -> F,
 ) -> Result<(), RunError>
 where
@@ -163,8 +170,10 @@ where
     F: Future<Output = Result<Action, ReconcileError>> + Send + 'static,
 {
     let waiting = context.metrics.queue_seconds.with_label_values(&[kind]);
-    let (workers, mut running) = (Workers::new(context.settings.concurrency.into()), JoinSet::new());
+    let workers = Workers::new(context.settings.concurrency.into());
+    let mut running = JoinSet::new();
     let panicked = |_| RunError::Ended("worker");
+
     loop {
         let (key, due_for) = tokio::select! {
             biased;
@@ -175,6 +184,7 @@ where
             }
             next = queue(queues).next(), if running.len() < workers.started_max() => next,
         };
+
         let taken = Instant::now();
         let worker = tokio::select! {
             worker = workers.take() => worker,
@@ -183,7 +193,9 @@ where
         let waited = due_for + taken.elapsed();
         waiting.observe(waited.as_secs_f64());
         context.waited(waited);
-        let (context, queues) = (Arc::clone(context), Arc::clone(queues));
+
+        let context = Arc::clone(context);
+        let queues = Arc::clone(queues);
         running.spawn(worker.run(async move {
             let started = Instant::now();
             let again = match K::cache(&context.caches).last_watched(&key) {
@@ -193,6 +205,7 @@ where
             queue(&queues).done(key, started.elapsed(), again);
         }));
     }
+
     while let Some(ended) = running.join_next().await {
         ended.map_err(panicked)?;
     }
@@ -215,8 +228,10 @@ where
     let result = tokio::time::timeout(TIME_LIMIT, reconcile(Arc::clone(&object), Arc::clone(context))).await;
     let result = result.unwrap_or(Err(ReconcileError::TimedOut(TIME_LIMIT)));
     timer.observe_duration();
+
     let outcome = if result.is_ok() { "ok" } else { "failed" };
     context.metrics.reconciliations.with_label_values(&[kind, outcome]).inc();
+
     let again = match &result {
         Ok(Action { again: Some(again) }) => *again,
         Ok(Action { again: None }) => return Box::pin(overdue::check_deletion(context, &*object)).await,
@@ -259,7 +274,8 @@ async fn gauge(context: &Context, queues: &Queues) {
     let set = |gauges: &prometheus::IntGaugeVec, kind: &str, value: usize| {
         gauges.with_label_values(&[kind]).set(i64::try_from(value).unwrap_or(i64::MAX));
     };
-    let (metrics, caches) = (&context.metrics, &context.caches);
+    let metrics = &context.metrics;
+    let caches = &context.caches;
     loop {
         set(&metrics.queue_depth, "Network", queues.networks.depth());
         set(&metrics.queue_depth, "NodePool", queues.pools.depth());

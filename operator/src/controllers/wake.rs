@@ -15,7 +15,7 @@ use std::{sync::Arc, time::Duration};
 
 use super::{Context, bizra_node::report::without_counters, caches::CachedKind, validator::replacement};
 use crate::{
-    api::{BizraNode, Network, NodePool, Validator},
+    api::{BizraNode, Network, NetworkStatus, NodePool, Validator},
     domain::quorum,
     planted::{self, Bug},
     resources::{config_map, labels, names, pod},
@@ -130,18 +130,11 @@ impl Wakes for Network {
             // Include our own status writes: a permit is acted on by the reconcile after the one that granted it.
             queues.network(&network.metadata, network.metadata.name.as_deref());
         }
-        let shared_state = |network: &Self| {
-            let status = network.status.as_ref();
-            let permit = status.and_then(|status| status.permit.clone());
-            (
-                permit,
-                status.map(|status| {
-                    (status.rollout.good_revision.clone(), status.jailings.clone(), status.operator.clone())
-                }),
-            )
-        };
+
         let is_same = |old: &Self, new: &Self| {
-            is_same(&old.metadata, &new.metadata) && old.spec == new.spec && shared_state(old) == shared_state(new)
+            is_same(&old.metadata, &new.metadata)
+                && old.spec == new.spec
+                && is_same_for_dependents(old.status.as_ref(), new.status.as_ref())
         };
         if !is_unchanged(change, is_same) {
             queues.nodes_of(context, &network.metadata, &network.name_any());
@@ -149,6 +142,15 @@ impl Wakes for Network {
             queues.validators_of(context, &network.metadata, &network.name_any(), None);
         }
     }
+}
+
+/// True if the fields of a Network's status that other controllers read are unchanged.
+fn is_same_for_dependents(old: Option<&NetworkStatus>, new: Option<&NetworkStatus>) -> bool {
+    let Some((old, new)) = old.zip(new) else { return old.is_none() && new.is_none() };
+    old.permit == new.permit
+        && old.rollout.good_revision == new.rollout.good_revision
+        && old.jailings == new.jailings
+        && old.operator == new.operator
 }
 
 impl Wakes for NodePool {
@@ -182,31 +184,9 @@ impl Wakes for BizraNode {
         } else if !change.is_own_report || changes_repair(change) {
             queues.node(&node.metadata, &node.name_any());
         }
-        let is_validator = |node: &Self| owner_of::<Network>(&node.metadata).is_some();
-        let live_uid = |node: &Option<Arc<Self>>| {
-            let node = node.as_ref()?;
-            node.metadata.deletion_timestamp.is_none().then(|| node.uid())
-        };
-        let is_archive = |node: &Option<Arc<Self>>| {
-            live_uid(node).is_some() && node.as_ref().is_some_and(|node| node.spec.template.archive)
-        };
-        let is_replaced = |node: &Option<Arc<Self>>| node.as_deref().is_some_and(quorum::is_replaced);
-        if is_archive(&change.old) != is_archive(&change.new) || is_replaced(&change.old) != is_replaced(&change.new) {
-            // Every node lists the archives, and omits replaced nodes.
-            queues.nodes_of(context, &node.metadata, &node.spec.network_ref.name);
-        } else if live_uid(&change.old) != live_uid(&change.new) {
-            // Validators and archives list all nodes as peers, and every node lists the validators.
-            let network = &node.spec.network_ref.name;
-            let namespace = node.metadata.namespace.as_deref().unwrap_or_default();
-            let validators = context.caches.validators.of_network(namespace, network);
-            let votes = |node: &Self| {
-                let name = node.name_any();
-                validators.iter().any(|validator| replacement::nodes(validator).any(|node| node == name))
-            };
-            let is_voter = is_validator(node) || votes(node);
-            let lists = |other: &Self| is_voter || is_validator(other) || other.spec.template.archive || votes(other);
-            queues.nodes_where(context, &node.metadata, network, FOLLOWERS_DELAY, lists);
-        }
+
+        wake_peers(change, node, context, queues);
+
         let relevant = |node: &Self| node.status.as_ref().map(without_counters);
         let is_same = |old: &Self, new: &Self| {
             is_same(&old.metadata, &new.metadata) && old.spec == new.spec && relevant(old) == relevant(new)
@@ -224,6 +204,41 @@ impl Wakes for BizraNode {
     }
 }
 
+/// Enqueues the nodes whose peer lists the change to `node` affects.
+fn wake_peers(change: &Change<BizraNode>, node: &BizraNode, context: &Context, queues: &Queues) {
+    let network = &node.spec.network_ref.name;
+    let is_live = |node: &&BizraNode| node.metadata.deletion_timestamp.is_none();
+    let old_live = change.old.as_deref().filter(is_live);
+    let new_live = change.new.as_deref().filter(is_live);
+
+    // Every node lists the archives, and omits replaced nodes.
+    let is_archive = |node: &BizraNode| node.spec.template.archive;
+    let changes_archives = old_live.is_some_and(is_archive) != new_live.is_some_and(is_archive);
+    let changes_replaced = change.old.as_deref().is_some_and(quorum::is_replaced)
+        != change.new.as_deref().is_some_and(quorum::is_replaced);
+    if changes_archives || changes_replaced {
+        queues.nodes_of(context, &node.metadata, network);
+        return;
+    }
+    if old_live.map(BizraNode::uid) == new_live.map(BizraNode::uid) {
+        return;
+    }
+
+    // Validators and archives list all nodes as peers, and every node lists the validators.
+    let namespace = node.metadata.namespace.as_deref().unwrap_or_default();
+    let validators = context.caches.validators.of_network(namespace, network);
+    let is_voter = is_validator(node, &validators);
+    let lists_node = |other: &BizraNode| is_voter || is_archive(other) || is_validator(other, &validators);
+    queues.nodes_where(context, &node.metadata, network, FOLLOWERS_DELAY, lists_node);
+}
+
+/// True if the node belongs to a Network, or serves one of these Validators.
+fn is_validator(node: &BizraNode, validators: &[Arc<Validator>]) -> bool {
+    let name = node.name_any();
+    owner_of::<Network>(&node.metadata).is_some()
+        || validators.iter().any(|validator| replacement::nodes(validator).any(|node| node == name))
+}
+
 impl Wakes for Validator {
     fn conditions(&self) -> &[Condition] {
         self.status.as_ref().map_or(&[], |status| &status.conditions)
@@ -236,6 +251,7 @@ impl Wakes for Validator {
         } else if !change.is_own_report {
             queues.validators.wake(key_of(validator.as_ref()), NODE_DELAY);
         }
+
         // A Network adds and removes its own validators one at a time, so it needs to see their progress.
         let relevant = |validator: &Self| {
             let status = validator.status.as_ref();
@@ -246,6 +262,7 @@ impl Wakes for Validator {
         if (is_labeled || owner_of::<Network>(&validator.metadata).is_some()) && !is_unchanged(change, is_same) {
             queues.network(&validator.metadata, Some(&validator.spec.network_ref.name));
         }
+
         // Node controllers use this to learn which nodes vote and whose keys can be rotated. They also reread it
         // periodically, so changes to numbers and transactions need not enqueue them.
         let relevant = |validator: &Option<Arc<Self>>| {
@@ -257,12 +274,14 @@ impl Wakes for Validator {
         if relevant(&change.old) != relevant(&change.new) {
             queues.nodes_of(context, &validator.metadata, &validator.spec.network_ref.name);
         }
+
         // The members vote on a request.
         let request =
             |validator: &Option<Arc<Self>>| validator.as_ref()?.status.as_ref()?.requested_power_limit.clone();
         if request(&change.new).is_some() && request(&change.old) != request(&change.new) {
             queues.validators_of(context, &validator.metadata, &validator.spec.network_ref.name, None);
         }
+
         let jailed = |validator: &Option<Arc<Self>>| validator.as_ref()?.status.as_ref()?.jailed_at;
         if jailed(&change.old) != jailed(&change.new) {
             queues.network(&validator.metadata, Some(&validator.spec.network_ref.name));
@@ -288,8 +307,10 @@ impl Wakes for Pod {
 impl Wakes for PersistentVolumeClaim {
     fn wake(change: &Change<Self>, context: &Context, queues: &Queues) {
         // A Validator records itself on a new PVC, and may find its node on a restored one.
-        if let (None, Some(claim)) = (&change.old, &change.new)
-            && let (Some(network), Some(node)) = (claim.labels().get(labels::NETWORK), node_of(&claim.metadata))
+        if change.old.is_none()
+            && let Some(claim) = &change.new
+            && let Some(network) = claim.labels().get(labels::NETWORK)
+            && let Some(node) = node_of(&claim.metadata)
         {
             let validators = context.caches.validators.of_network(&claim.namespace().unwrap_or_default(), network);
             for validator in validators.iter().filter(|validator| replacement::matters(validator, &node)) {
@@ -308,6 +329,7 @@ impl Wakes for ConfigMap {
             return;
         }
         of_network(change, queues);
+
         let Some(map) = change.new.as_ref().or(change.old.as_ref()) else { return };
         let Some(network) = pod::label(&map.metadata, labels::NETWORK) else { return };
         match (&change.old, &change.new) {
@@ -342,7 +364,8 @@ impl Wakes for Service {
 impl Wakes for NetworkPolicy {
     fn wake(change: &Change<Self>, context: &Context, queues: &Queues) {
         // New pods wait for the nodes' policy.
-        if let (None, Some(policy)) = (&change.old, &change.new)
+        if change.old.is_none()
+            && let Some(policy) = &change.new
             && let Some(network) = pod::label(&policy.metadata, labels::NETWORK)
             && policy.name_any() == names::network_policy(network)
         {

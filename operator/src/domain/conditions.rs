@@ -139,6 +139,7 @@ impl<'a> Conditions<'a> {
             self.set_stalled(stalled);
             return;
         }
+
         let (condition_status, reconciling) = match (failure, suspended_by) {
             (Some(failure), _) => (ConditionStatus::True, &Reason::new(Code::WriteFailed, failure.clone())),
             // An object that is paused or hibernated on request is not progressing toward anything.
@@ -150,6 +151,7 @@ impl<'a> Conditions<'a> {
             }
             (None, None) => (ConditionStatus::from(!ready), *reason),
         };
+
         self.set(condition::RECONCILING, condition_status, reconciling);
         self.clear_stalled();
     }
@@ -246,55 +248,55 @@ pub fn is_startup_step(ready: Option<&Condition>) -> bool {
 /// Returns the events for a change in the status or reason of `Ready` and the abnormal conditions. Moving between
 /// startup steps emits no event, but falling back from ready does.
 pub fn condition_events(old: &[Condition], new: &[Condition]) -> Vec<NewEvent> {
-    let changed = |type_: &str| {
-        let (before, now) = (find(old, type_), find(new, type_));
-        let summarize = |condition: &Condition| (condition.status.clone(), condition.reason.clone());
-        before.map(summarize) != now.map(summarize)
-    };
+    let main = [condition::READY, condition::STALLED, condition::QUORUM_SAFE, condition::KEY_NOT_IN_GENESIS];
+    let main = main.into_iter().filter_map(|type_| main_event(find(old, type_), find(new, type_)?));
     let abnormal =
-        ABNORMAL.into_iter().filter(|(type_, _)| changed(type_)).map(|(type_, code)| match find(new, type_) {
-            Some(now) => {
-                let is_fault = matches!(
-                    type_,
-                    condition::DEGRADED
-                        | condition::SETTINGS_IGNORED
-                        | condition::POWER_CONCENTRATED
-                        | condition::JAILED_VALIDATOR
-                );
-                let severity = if is_fault { Severity::Warning } else { Severity::Normal };
-                NewEvent { severity, reason: now.reason.clone(), note: now.message.clone() }
-            }
-            None => NewEvent::from(Reason::new(code, format!("the {type_} condition has cleared"))),
-        });
-    [condition::READY, condition::STALLED, condition::QUORUM_SAFE, condition::KEY_NOT_IN_GENESIS]
-        .into_iter()
-        .filter_map(|type_| {
-            let now = find(new, type_)?;
-            let before = find(old, type_);
-            if before.is_some_and(|before| before.status == now.status && before.reason == now.reason) {
-                return None;
-            }
-            if type_ == condition::READY
-                && is_startup_step(Some(now))
-                && before.is_none_or(|before| before.status != "True")
-            {
-                return None;
-            }
-            let abnormal_if_true = matches!(type_, condition::STALLED | condition::KEY_NOT_IN_GENESIS);
-            let good = (now.status == "True") != abnormal_if_true;
-            // A condition that starts out healthy emits no event.
-            if good && before.is_none() && type_ != condition::READY {
-                return None;
-            }
-            let severity = if good || type_ == condition::READY && before.is_none_or(|before| before.status != "True") {
-                Severity::Normal
-            } else {
-                Severity::Warning
-            };
-            Some(NewEvent { severity, reason: now.reason.clone(), note: now.message.clone() })
-        })
-        .chain(abnormal)
-        .collect()
+        ABNORMAL.into_iter().filter_map(|(type_, cleared)| abnormal_event(find(old, type_), find(new, type_), cleared));
+    main.chain(abnormal).collect()
+}
+
+fn has_changed(before: Option<&Condition>, now: &Condition) -> bool {
+    before.is_none_or(|before| before.status != now.status || before.reason != now.reason)
+}
+
+/// The event for `Ready`, `Stalled`, `QuorumSafe` or `KeyNotInGenesis`.
+fn main_event(before: Option<&Condition>, now: &Condition) -> Option<NewEvent> {
+    if !has_changed(before, now) {
+        return None;
+    }
+
+    let type_ = now.type_.as_str();
+    let was_unready = type_ == condition::READY && before.is_none_or(|before| before.status != "True");
+    if was_unready && is_startup_step(Some(now)) {
+        return None;
+    }
+
+    let is_abnormal_if_true = matches!(type_, condition::STALLED | condition::KEY_NOT_IN_GENESIS);
+    let is_healthy = (now.status == "True") != is_abnormal_if_true;
+    // A condition that starts out healthy emits no event.
+    if is_healthy && before.is_none() && type_ != condition::READY {
+        return None;
+    }
+
+    let severity = if is_healthy || was_unready { Severity::Normal } else { Severity::Warning };
+    Some(NewEvent { severity, reason: now.reason.clone(), note: now.message.clone() })
+}
+
+/// The event for one of the [`ABNORMAL`] conditions. `cleared` is the reason for its removal.
+fn abnormal_event(before: Option<&Condition>, now: Option<&Condition>, cleared: Code) -> Option<NewEvent> {
+    let Some(now) = now else {
+        return Some(NewEvent::from(Reason::new(cleared, format!("the {} condition has cleared", before?.type_))));
+    };
+    if !has_changed(before, now) {
+        return None;
+    }
+
+    let is_fault = matches!(
+        now.type_.as_str(),
+        condition::DEGRADED | condition::SETTINGS_IGNORED | condition::POWER_CONCENTRATED | condition::JAILED_VALIDATOR
+    );
+    let severity = if is_fault { Severity::Warning } else { Severity::Normal };
+    Some(NewEvent { severity, reason: now.reason.clone(), note: now.message.clone() })
 }
 
 #[cfg(test)]

@@ -123,10 +123,12 @@ impl Deadline {
         if planted::is(Bug::NoDeadline) {
             return records;
         }
+
         for wait in waits {
             let record = self.track(&wait, old, conditions.generation, conditions.now);
             let last = last_progress(&record);
             records.push(record);
+
             let is_overdue = has_elapsed(last, self.0, conditions.now);
             if let Some(known) = conditions.reason_if(condition::STALLED, ConditionStatus::True) {
                 // A stall usually explains why the object is not ready, but not its other waits.
@@ -153,6 +155,7 @@ impl Deadline {
             let condition = wait.condition.to_owned();
             return WaitStatus { condition, attempt, since: Time(now), progressed_at: None, marks: wait.marks(now) };
         };
+
         let mut marks = wait.marks(known.since.0);
         for (mark, highest) in marks.iter_mut().zip(&known.marks) {
             *mark = (*mark).max(*highest);

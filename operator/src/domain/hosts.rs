@@ -40,6 +40,7 @@ pub fn loss(node: &BizraNode, pod: &Pod, claims: &[PersistentVolumeClaim]) -> Op
         let what = format!("host {} has been unreachable since {since}", host(pod));
         return Some(Loss { since, what, is_certain: false });
     }
+
     let since = unschedulable_since(pod)?;
     let claim = claim_of(node, claims)?;
     let is_bound = claim.status.as_ref()?.phase.as_deref() == Some("Bound");

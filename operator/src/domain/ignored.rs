@@ -2,13 +2,19 @@
 //! rejected, because existing manifests may contain them and because most depend on the state of the cluster.
 
 use bizra_proto::{ceremony::Genesis, parameters::Parameters};
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimSpec};
 
 use super::conditions::{ConditionStatus, Conditions, Reason, reported_by};
 use crate::{
-    api::{BizraNode, Code, ImageSpec, NetworkPolicyMode, NetworkSpec, NodeTemplate, ProjectionSink, condition},
+    api::{
+        BizraNode, Code, GatewaySpec, ImageSpec, NetworkPolicyMode, NetworkSpec, NodeTemplate, ProjectionSink,
+        StorageSpec, condition,
+    },
     resources::{claim::access_mode, pod::HOST_FAILURE_TAINTS, quantity},
 };
+
+/// A canceled expansion leaves a request that is this much above the size.
+const CANCELED_EXPANSION_BYTES: u128 = 1 << 20;
 
 /// Sets the condition if there are findings.
 pub fn report(conditions: &mut Conditions<'_>, findings: impl IntoIterator<Item = String>) {
@@ -27,6 +33,7 @@ pub fn of_nodes<'a>(nodes: impl IntoIterator<Item = &'a BizraNode>) -> Option<St
 pub fn of_network(spec: &NetworkSpec, genesis: Option<&Genesis>) -> Vec<String> {
     let mut found = Vec::new();
     let mut ignored = |field: &str, why: &str| found.push(format!("spec.{field} has no effect {why}"));
+
     let policy = &spec.network_policy;
     for (field, peers) in [("clients", &policy.clients), ("monitoring", &policy.monitoring), ("traces", &policy.traces)]
     {
@@ -35,6 +42,7 @@ pub fn of_network(spec: &NetworkSpec, genesis: Option<&Genesis>) -> Vec<String> 
             ignored(&format!("networkPolicy.{field}"), why);
         }
     }
+
     for (index, _) in spec.members.iter().enumerate().filter(|(_, member)| member.parse().is_none()) {
         ignored(&format!("members[{index}]"), "because its owner's address has a typo; copy it again");
     }
@@ -45,39 +53,23 @@ pub fn of_network(spec: &NetworkSpec, genesis: Option<&Genesis>) -> Vec<String> 
     for field in spec.peering.iter().flat_map(|peering| &peering.limits).flat_map(|limits| limits.parse().1) {
         ignored(&format!("peering.limits.{field}"), "because its address or rate is invalid; correct it");
     }
+
     if policy.traces.is_some() && spec.traces_endpoint.is_none() {
         ignored("networkPolicy.traces", "without spec.tracesEndpoint; remove it, or set the endpoint");
     }
     if spec.traces_ca.is_some() && !spec.traces_endpoint.as_ref().is_some_and(|url| url.starts_with("https:")) {
         ignored("tracesCa", "without an https address in spec.tracesEndpoint; remove it, or change the address");
     }
+
     if let Some(gateway) = &spec.gateway {
-        if gateway
-            .authentication
-            .as_ref()
-            .is_some_and(|one| one.ca_secret.is_some() && one.jwks_uri.starts_with("http:"))
-        {
-            ignored(
-                "gateway.authentication.caSecret",
-                "without an https address in jwksUri; remove it, or change the address",
-            );
-        }
-        if gateway.rate_limit.redis_address.is_some() && gateway.rate_limit.redis_image != ImageSpec::default() {
-            ignored("gateway.rateLimit.redisImage", "together with redisAddress; remove one of them");
-        }
-        // Kubernetes copies a limit to a missing request.
-        let lacks_cpu = gateway.resources.as_ref().is_some_and(|resources| {
-            !resources.requests.iter().chain(&resources.limits).any(|amounts| amounts.contains_key("cpu"))
-        });
-        if lacks_cpu && gateway.max_replicas.is_some_and(|most| most > gateway.replicas) {
-            ignored("gateway.maxReplicas", "without a CPU request; set spec.gateway.resources.requests.cpu");
-        }
+        check_gateway(gateway, &mut ignored);
     }
     for (index, projection) in spec.projections.iter().enumerate() {
         if projection.sets_keep_gib() && projection.sink != ProjectionSink::PostgreSQL {
             ignored(&format!("projections[{index}].keepGib"), "unless the sink is PostgreSQL; remove it");
         }
     }
+
     if let Some((wanted, genesis)) = spec.genesis.parameters.as_ref().zip(genesis) {
         let protocol_version = genesis.parameters.protocol_version;
         if (Parameters { protocol_version, ..wanted.of_genesis() }) != genesis.parameters {
@@ -86,6 +78,30 @@ pub fn of_network(spec: &NetworkSpec, genesis: Option<&Genesis>) -> Vec<String> 
         }
     }
     found
+}
+
+/// Calls `ignored` with each field of the gateway that has no effect, and the reason.
+fn check_gateway(gateway: &GatewaySpec, mut ignored: impl FnMut(&str, &str)) {
+    if let Some(authentication) = &gateway.authentication
+        && authentication.ca_secret.is_some()
+        && authentication.jwks_uri.starts_with("http:")
+    {
+        ignored(
+            "gateway.authentication.caSecret",
+            "without an https address in jwksUri; remove it, or change the address",
+        );
+    }
+    if gateway.rate_limit.redis_address.is_some() && gateway.rate_limit.redis_image != ImageSpec::default() {
+        ignored("gateway.rateLimit.redisImage", "together with redisAddress; remove one of them");
+    }
+
+    // Kubernetes copies a limit to a missing request.
+    let lacks_cpu = gateway.resources.as_ref().is_some_and(|resources| {
+        !resources.requests.iter().chain(&resources.limits).any(|amounts| amounts.contains_key("cpu"))
+    });
+    if lacks_cpu && gateway.max_replicas.is_some_and(|most| most > gateway.replicas) {
+        ignored("gateway.maxReplicas", "without a CPU request; set spec.gateway.resources.requests.cpu");
+    }
 }
 
 /// The findings for a node's template and its existing PVC.
@@ -99,25 +115,33 @@ pub fn of_node(template: &NodeTemplate, claim: Option<&PersistentVolumeClaim>) -
             ));
         }
     }
+
     let writer = template.backup.as_ref().and_then(|backup| backup.service_account_name.as_ref());
     let reader = template.restore.as_ref().and_then(|restore| restore.service_account_name.as_ref());
     if writer.zip(reader).is_some_and(|(writer, reader)| writer != reader) {
         let why = "because the pod runs as spec.restore.serviceAccountName; use one account for both";
         found.push(format!("spec.backup.serviceAccountName has no effect, {why}"));
     }
+
     // A PVC without a volume is recreated from the spec.
     let is_pending = |claim: &PersistentVolumeClaim| {
         claim.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Pending"))
     };
-    let Some(claim) = claim.filter(|claim| !is_pending(claim)).and_then(|claim| claim.spec.as_ref()) else {
-        return found;
-    };
-    let storage = &template.storage;
+    if let Some(claim) = claim.filter(|claim| !is_pending(claim)).and_then(|claim| claim.spec.as_ref()) {
+        found.extend(of_storage(&template.storage, claim));
+    }
+    found
+}
+
+/// The findings for the storage settings that an existing volume does not have.
+fn of_storage(storage: &StorageSpec, claim: &PersistentVolumeClaimSpec) -> Vec<String> {
+    let mut found = Vec::new();
     let mut kept = |field: &str, actual: &str| {
         found.push(format!(
             "spec.storage.{field} has no effect on the existing volume, which keeps {actual}; set it back, or replace the volume"
         ));
     };
+
     if storage.class_name.is_some() && storage.class_name != claim.storage_class_name {
         kept("className", claim.storage_class_name.as_deref().unwrap_or("no class"));
     }
@@ -125,11 +149,11 @@ pub fn of_node(template: &NodeTemplate, claim: Option<&PersistentVolumeClaim>) -
     if let Some(mode) = mode.filter(|mode| storage.access_mode.is_some() && *mode != access_mode(storage)) {
         kept("accessMode", mode);
     }
+
     let request = claim.resources.as_ref().and_then(|resources| resources.requests.as_ref()?.get("storage"));
     if let Some(request) = request.filter(|_| storage.auto_grow.is_none())
         && let Some((actual, wanted)) = quantity::bytes(&request.0).zip(quantity::bytes(&storage.size))
-        // A canceled expansion leaves a request that is one MiB above the size.
-        && actual > wanted.saturating_add(1 << 20)
+        && actual > wanted.saturating_add(CANCELED_EXPANSION_BYTES)
     {
         kept("size", &request.0);
     }

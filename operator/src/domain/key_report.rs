@@ -38,24 +38,24 @@ pub fn read(pod: &Pod, volume_id: &str, chain_id: &str) -> KeyReading {
     {
         return KeyReading::Absent;
     }
-    let statuses = pod.status.as_ref().and_then(|status| status.init_container_statuses.as_ref());
-    let key = statuses.into_iter().flatten().find(|status| status.name == pod::KEY_CONTAINER);
-    let message = key
-        .and_then(|status| {
-            let now = status.state.as_ref().and_then(|state| state.terminated.as_ref());
-            let before = status.last_state.as_ref().and_then(|state| state.terminated.as_ref());
-            now.or(before)
-        })
-        .filter(|terminated| terminated.exit_code == 0)
-        .and_then(|terminated| terminated.message.as_deref());
-    let Some(message) = message else { return KeyReading::Absent };
-    match serde_json::from_str::<KeyReport>(message) {
-        Ok(report) => match PROVEN.result(&[chain_id.as_bytes(), message.as_bytes()], || {
-            verify_possession(&report.public_key, &report.proof_of_possession, chain_id).map(drop)
-        }) {
-            Ok(()) => KeyReading::Reported(Box::new(report)),
-            Err(error) => KeyReading::Invalid(error.to_string()),
-        },
-        Err(error) => KeyReading::Invalid(format!("cannot parse the key report: {error}")),
+    let Some(message) = termination_message(pod) else { return KeyReading::Absent };
+    let report = match serde_json::from_str::<KeyReport>(message) {
+        Ok(report) => report,
+        Err(error) => return KeyReading::Invalid(format!("cannot parse the key report: {error}")),
+    };
+
+    let verify = || verify_possession(&report.public_key, &report.proof_of_possession, chain_id).map(drop);
+    match PROVEN.result(&[chain_id.as_bytes(), message.as_bytes()], verify) {
+        Ok(()) => KeyReading::Reported(Box::new(report)),
+        Err(error) => KeyReading::Invalid(error.to_string()),
     }
+}
+
+/// The message of the key container's latest run, if that run succeeded.
+fn termination_message(pod: &Pod) -> Option<&str> {
+    let statuses = pod.status.as_ref()?.init_container_statuses.as_ref()?;
+    let container = statuses.iter().find(|status| status.name == pod::KEY_CONTAINER)?;
+    let now = container.state.as_ref().and_then(|state| state.terminated.as_ref());
+    let before = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());
+    now.or(before).filter(|terminated| terminated.exit_code == 0)?.message.as_deref()
 }

@@ -68,6 +68,41 @@ pub struct Voter {
     pub height: u64,
 }
 
+impl Voter {
+    fn of(
+        node: &BizraNode,
+        genesis: Option<&Genesis>,
+        pods: &[Pod],
+        statuses: &BTreeMap<String, ReportedStatus>,
+    ) -> Self {
+        let name = node.name_any();
+        let reported = statuses.get(&name);
+        let polled = reported.and_then(ReportedStatus::status);
+        let verified = polled.filter(|polled| polled.total_power > 0).map(|polled| u128::from(polled.power));
+        Self {
+            voting_state: voting_state(node, named(pods, &name), reported),
+            power: verified.or_else(|| last_known_power(node, genesis)).unwrap_or(0),
+            height: polled.map_or(0, |polled| polled.finalized_height),
+            name,
+        }
+    }
+
+    fn is_in_sync(&self) -> bool {
+        self.voting_state == VotingState::InSync
+    }
+}
+
+/// The larger of the powers in the genesis and in the node's status. A replaced node has none.
+fn last_known_power(node: &BizraNode, genesis: Option<&Genesis>) -> Option<u128> {
+    if is_replaced(node) {
+        return None;
+    }
+    let name = node.name_any();
+    let in_genesis = genesis.and_then(|genesis| genesis.validators.iter().find(|validator| validator.name == name));
+    let recorded = node.status.as_ref().and_then(|status| status.power.as_ref()?.parse().ok());
+    in_genesis.and_then(GenesisValidator::power).map(u128::from).max(recorded)
+}
+
 /// Whether a node may be taken down.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
@@ -150,25 +185,8 @@ impl Census {
         statuses: &BTreeMap<String, ReportedStatus>,
         freshness: Freshness,
     ) -> Self {
-        let in_genesis = |name: &str| {
-            let validator = genesis?.validators.iter().find(|validator| validator.name == name)?;
-            validator.power().map(u128::from)
-        };
-        let polled = |name: &str| statuses.get(name)?.status();
-        let mut voters: Vec<Voter> = nodes
-            .iter()
-            .map(|node| {
-                let name = node.name_any();
-                let verified =
-                    polled(&name).filter(|polled| polled.total_power > 0).map(|polled| u128::from(polled.power));
-                let recorded = || node.status.as_ref()?.power.as_ref()?.parse().ok();
-                let last = || if is_replaced(node) { None } else { in_genesis(&name).max(recorded()) };
-                let power = verified.unwrap_or_else(|| last().unwrap_or(0));
-                let pod = named(pods, &name);
-                let height = polled(&name).map_or(0, |polled| polled.finalized_height);
-                Voter { voting_state: voting_state(node, pod, statuses.get(&name)), power, height, name }
-            })
-            .collect();
+        let mut voters: Vec<Voter> = nodes.iter().map(|node| Voter::of(node, genesis, pods, statuses)).collect();
+
         let by_genesis: u128 = genesis
             .map_or(0, |genesis| genesis.validators.iter().filter_map(GenesisValidator::power).map(u128::from).sum());
         let by_chain = statuses.values().filter_map(|reported| match reported {
@@ -178,10 +196,11 @@ impl Census {
         // The totals differ during an epoch change, when some nodes were weighed with the previous set. Using the
         // largest can only block a change.
         let total = by_chain.max().unwrap_or(by_genesis);
+
         if freshness == Freshness::Live {
-            let in_sync = voters.iter().filter(|voter| voter.voting_state == VotingState::InSync);
+            let in_sync = voters.iter().filter(|voter| voter.is_in_sync());
             let head = Thresholds::of(total).reached(in_sync.map(|voter| (voter.height, voter.power))).unwrap_or(0);
-            for voter in voters.iter_mut().filter(|voter| voter.voting_state == VotingState::InSync) {
+            for voter in voters.iter_mut().filter(|voter| voter.is_in_sync()) {
                 if voter.height.saturating_add(BEHIND_BLOCKS) < head {
                     voter.voting_state = VotingState::Unknown;
                 }
@@ -202,7 +221,8 @@ impl Census {
             power: node.power.into(),
             height: node.finalized_height,
         }));
-        let power = self.total.saturating_sub(self.voters.iter().map(|voter| voter.power).sum());
+
+        let power = self.total.saturating_sub(self.claimed_power());
         self.excluded_power = remote.excluded_power;
         self.is_quorum_hidden = !remote.is_known && self.thresholds().is_quorum(power);
         self.voters.push(Voter {
@@ -226,7 +246,7 @@ impl Census {
         let is_stopped = |voter: &Voter| stopped == Some(voter.name.as_str());
         let mut others = self.voters.iter().filter(|voter| voter.name != departing && !is_stopped(voter));
         let mut during = self.clone();
-        if others.any(|voter| voter.power > 0 && voter.voting_state != VotingState::InSync) {
+        if others.any(|voter| voter.power > 0 && !voter.is_in_sync()) {
             during.voters.retain(|voter| voter.name == departing || !is_stopped(voter));
         }
         during.may_leave(departing)
@@ -256,10 +276,19 @@ impl Census {
         Thresholds::of(self.total)
     }
 
+    /// The combined power of the selected voters.
+    fn power_of(&self, is_selected: impl Fn(&Voter) -> bool) -> u128 {
+        self.voters.iter().filter(|voter| is_selected(voter)).map(|voter| voter.power).sum()
+    }
+
+    /// The combined power of all voters. It exceeds the total if a node reports the wrong power.
+    fn claimed_power(&self) -> u128 {
+        self.power_of(|_| true)
+    }
+
     /// Whether the nodes that may vote hold more than two thirds of the power.
     pub fn may_have_quorum(&self) -> bool {
-        let may_vote = self.voters.iter().filter(|voter| voter.voting_state != VotingState::NotVoting);
-        self.thresholds().is_quorum(may_vote.map(|voter| voter.power).sum::<u128>())
+        self.thresholds().is_quorum(self.power_of(|voter| voter.voting_state != VotingState::NotVoting))
     }
 
     /// Whether the database of this node, which had finalized `height`, may be moved aside and resynced from peers
@@ -272,14 +301,13 @@ impl Census {
         if self.is_quorum_hidden && self.voting_state(name) == VotingState::NotVoting {
             return Verdict::Safe;
         }
-        let holds = |voter: &&Voter| {
-            voter.name != name && voter.voting_state == VotingState::InSync && voter.height >= height.max(1)
-        };
-        let claimed: u128 = self.voters.iter().map(|voter| voter.power).sum();
-        let remaining: u128 = self.voters.iter().filter(holds).map(|voter| voter.power).sum();
-        if claimed <= self.total && self.thresholds().is_quorum(remaining) {
+
+        let remaining =
+            self.power_of(|voter| voter.name != name && voter.is_in_sync() && voter.height >= height.max(1));
+        if self.claimed_power() <= self.total && self.thresholds().is_quorum(remaining) {
             return Verdict::Safe;
         }
+
         let message = format!(
             "the database of {name} cannot be discarded yet: without it, power {remaining} of {} is in sync at height {height} or above, but more than two thirds are needed",
             self.total
@@ -289,13 +317,14 @@ impl Census {
 
     /// Whether this node may leave the validator set permanently. A quorum of the remaining set must be in sync.
     pub fn may_leave(&self, name: &str) -> Verdict {
-        let power = self.voters.iter().filter(|voter| voter.name == name).map(|voter| voter.power).sum();
-        let others = self.voters.iter().filter(|voter| voter.name != name && voter.voting_state == VotingState::InSync);
-        let in_sync = others.map(|voter| voter.power).sum::<u128>().saturating_sub(self.excluded_power);
+        let power = self.power_of(|voter| voter.name == name);
+        let in_sync =
+            self.power_of(|voter| voter.name != name && voter.is_in_sync()).saturating_sub(self.excluded_power);
         let total = self.total.saturating_sub(power);
         if Thresholds::of(total).is_quorum(in_sync) {
             return Verdict::Safe;
         }
+
         let message = format!(
             "without {name}, power {in_sync} of {total} would be in sync and connected, but more than two thirds are needed; it will leave once enough validators are in sync"
         );
@@ -305,14 +334,14 @@ impl Census {
     /// Whether these nodes may be fenced automatically, in addition to those already `fenced` that way. Together they
     /// must have less than a third of the power, and a quorum of the other nodes must be in sync.
     pub fn may_be_fenced(&self, nodes: &BTreeSet<String>, fenced: &BTreeSet<String>) -> bool {
-        let power = |is_selected: &dyn Fn(&Voter) -> bool| -> u128 {
-            self.voters.iter().filter(|voter| is_selected(voter)).map(|voter| voter.power).sum()
-        };
+        if self.power_of(|voter| nodes.contains(&voter.name)) == 0 {
+            return true;
+        }
+
         let is_silent = |voter: &Voter| nodes.contains(&voter.name) || fenced.contains(&voter.name);
-        let silent = power(&is_silent);
-        let in_sync = power(&|voter| !is_silent(voter) && voter.voting_state == VotingState::InSync);
-        power(&|voter| nodes.contains(&voter.name)) == 0
-            || (!self.thresholds().can_halt(silent) && self.thresholds().is_quorum(in_sync))
+        let silent = self.power_of(is_silent);
+        let in_sync = self.power_of(|voter| !is_silent(voter) && voter.is_in_sync());
+        !self.thresholds().can_halt(silent) && self.thresholds().is_quorum(in_sync)
     }
 
     /// Whether this node may be taken down now.
@@ -323,7 +352,8 @@ impl Census {
         if candidate.voting_state == VotingState::NotVoting {
             return Verdict::Safe;
         }
-        let claimed: u128 = self.voters.iter().map(|voter| voter.power).sum();
+
+        let claimed = self.claimed_power();
         if claimed > self.total {
             let message = format!(
                 "the nodes report a combined power of {claimed}, but the validator set has {}: at least one node reports the wrong power",
@@ -331,10 +361,8 @@ impl Census {
             );
             return Verdict::NotNow(Reason::new(Code::PowersContradict, message));
         }
-        let others = self.voters.iter().filter(|voter| voter.name != name);
-        let (in_sync, out): (Vec<&Voter>, Vec<&Voter>) =
-            others.partition(|voter| voter.voting_state == VotingState::InSync);
-        let remaining: u128 = in_sync.iter().map(|voter| voter.power).sum();
+
+        let remaining = self.power_of(|voter| voter.name != name && voter.is_in_sync());
         if self.thresholds().is_quorum(remaining) {
             let connected = remaining.saturating_sub(self.excluded_power);
             if !self.thresholds().is_quorum(connected) {
@@ -344,9 +372,10 @@ impl Census {
                 );
                 return Verdict::NotWithoutOthers(Reason::new(Code::WaitingForQuorum, message));
             }
-            let departing = self.departing.as_deref().filter(|_| candidate.voting_state == VotingState::InSync);
+            let departing = self.departing.as_deref().filter(|_| candidate.is_in_sync());
             return departing.map_or(Verdict::Safe, |departing| self.may_leave_during_restart(departing, Some(name)));
         }
+
         if self.thresholds().can_halt(candidate.power) {
             let message = format!(
                 "{name} has power {} of {}: no quorum remains while it restarts, and no block is finalized during that time",
@@ -354,7 +383,9 @@ impl Census {
             );
             return Verdict::Never(Reason::new(Code::WouldBreakQuorum, message));
         }
-        let out: Vec<&str> = out.iter().filter(|voter| voter.power > 0).map(|voter| voter.name.as_str()).collect();
+
+        let out = self.voters.iter().filter(|voter| voter.name != name && !voter.is_in_sync() && voter.power > 0);
+        let out: Vec<&str> = out.map(|voter| voter.name.as_str()).collect();
         let message = format!(
             "without {name}, power {remaining} of {} would be in sync, but more than two thirds are needed; waiting for {}",
             self.total,

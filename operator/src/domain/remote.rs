@@ -42,6 +42,7 @@ impl RemoteView {
         let recorded = nodes.iter().filter_map(|node| node.status.as_ref()?.public_key.as_ref());
         let polled = statuses.values().filter_map(|reported| Some(&reported.status()?.public_key));
         let local: BTreeSet<&String> = recorded.chain(polled).collect();
+
         let reporters = reporters(nodes, statuses);
         let reported =
             reporters.iter().filter_map(|(_, status)| status.peering.as_ref()).flat_map(|peering| &peering.nodes);
@@ -55,6 +56,7 @@ impl RemoteView {
         }
         let mut nodes: Vec<PeeringNode> = by_key.into_values().cloned().collect();
         nodes.sort_by(|one, other| one.node_name.cmp(&other.node_name));
+
         let excluded_power = |(_, status): &(String, &NodeStatus)| {
             let nodes = status.peering.iter().flat_map(|peering| &peering.nodes);
             nodes.filter(|node| node.excluded).map(|node| u128::from(node.power)).sum()

@@ -39,7 +39,8 @@ macro_rules! tracked {
 
             fn record(&mut self, conditions: Vec<Condition>, waits: Vec<WaitStatus>) {
                 let status = self.status.get_or_insert_default();
-                (status.conditions, status.waits) = (conditions, waits);
+                status.conditions = conditions;
+                status.waits = waits;
             }
         }
     )*};
