@@ -22,21 +22,10 @@ fn instruction(fields: &mut Fields, party: Address) -> Result<Instruction, Strin
     let amount = |fields: &mut Fields| fields.required("amount", integer::<u64>);
     let recipient = |fields: &mut Fields| fields.required("recipient", address);
     let holder = |fields: &mut Fields| fields.required("holder", address);
-    let roles = |fields: &mut Fields| fields.optional("roles", roles).map(|roles| roles.unwrap_or(Roles::all(None)));
+
     Ok(match fields.0.remove("kind").as_ref().and_then(Value::as_str).unwrap_or_default() {
         "Pay" => Instruction::Pay { asset: asset(fields)?, recipient: recipient(fields)?, amount: amount(fields)? },
-        "CreateAsset" => {
-            let Roles { administrator, minter, controller } = roles(fields)?;
-            let [administrator, minter, controller] =
-                [administrator, minter, controller].map(|role| role.unwrap_or(party));
-            Instruction::CreateAsset(AssetDefinition {
-                code: fields.required("code", code)?,
-                decimals: fields.required("decimals", integer)?,
-                cap: fields.optional("cap", integer)?.unwrap_or(SUPPLY_MAX),
-                powers: fields.optional("powers", powers)?.unwrap_or_default(),
-                roles: Roles { administrator, minter, controller },
-            })
-        }
+        "CreateAsset" => Instruction::CreateAsset(asset_definition(fields, party)?),
         "Mint" => Instruction::Mint { asset: asset(fields)?, recipient: recipient(fields)?, amount: amount(fields)? },
         "Burn" => Instruction::Burn { asset: asset(fields)?, amount: amount(fields)? },
         "SetHolder" => Instruction::SetHolder {
@@ -53,18 +42,38 @@ fn instruction(fields: &mut Fields, party: Address) -> Result<Instruction, Strin
         },
         "SetAsset" => Instruction::SetAsset {
             asset: asset(fields)?,
-            roles: roles(fields)?,
+            roles: stated_roles(fields)?,
             paused: fields.optional("paused", flag)?,
         },
-        "SetKeys" => {
-            let keys = fields.required("keys", |keys| {
-                keys.as_array().ok_or("expected a list of addresses")?.iter().map(address).collect()
-            })?;
-            let list = KeyList::new(fields.required("threshold", integer)?, keys);
-            Instruction::SetKeys(list.map_err(|error| error.to_string())?)
-        }
+        "SetKeys" => Instruction::SetKeys(key_list(fields)?),
         _ => return Err(format!("kind: expected {KINDS}")),
     })
+}
+
+/// The creator gets each role that is not stated.
+fn asset_definition(fields: &mut Fields, creator: Address) -> Result<AssetDefinition, String> {
+    let Roles { administrator, minter, controller } = stated_roles(fields)?;
+    Ok(AssetDefinition {
+        code: fields.required("code", code)?,
+        decimals: fields.required("decimals", integer)?,
+        cap: fields.optional("cap", integer)?.unwrap_or(SUPPLY_MAX),
+        powers: fields.optional("powers", powers)?.unwrap_or_default(),
+        roles: Roles {
+            administrator: administrator.unwrap_or(creator),
+            minter: minter.unwrap_or(creator),
+            controller: controller.unwrap_or(creator),
+        },
+    })
+}
+
+fn stated_roles(fields: &mut Fields) -> Result<Roles<Option<Address>>, String> {
+    Ok(fields.optional("roles", roles)?.unwrap_or(Roles::all(None)))
+}
+
+fn key_list(fields: &mut Fields) -> Result<KeyList, String> {
+    let keys = fields.required("keys", addresses)?;
+    let threshold = fields.required("threshold", integer)?;
+    KeyList::new(threshold, keys).map_err(|error| error.to_string())
 }
 
 /// The fields of an object that have not been read yet.
@@ -75,7 +84,10 @@ impl Fields {
     fn read<T>(object: &Value, read: impl FnOnce(&mut Self) -> Result<T, String>) -> Result<T, String> {
         let mut fields = Self(object.as_object().ok_or("expected a JSON object")?.clone());
         let result = read(&mut fields)?;
-        fields.0.keys().next().map_or(Ok(result), |name| Err(format!("unknown field {name:?}; correct or remove it")))
+        match fields.0.keys().next() {
+            Some(name) => Err(format!("unknown field {name:?}; correct or remove it")),
+            None => Ok(result),
+        }
     }
 
     fn optional<T>(&mut self, name: &str, read: fn(&Value) -> Result<T, String>) -> Result<Option<T>, String> {
@@ -95,6 +107,10 @@ fn integer<T: TryFrom<u64>>(value: &Value) -> Result<T, String> {
 
 fn address(value: &Value) -> Result<Address, String> {
     value.as_str().unwrap_or_default().parse().map_err(|error| format!("{value} is not an address: {error}"))
+}
+
+fn addresses(value: &Value) -> Result<Vec<Address>, String> {
+    value.as_array().ok_or("expected a list of addresses")?.iter().map(address).collect()
 }
 
 fn flag(value: &Value) -> Result<bool, String> {
@@ -153,7 +169,9 @@ pub fn action_to_json(PartyAction { party, instruction }: &PartyAction) -> Value
             json!({"threshold": list.threshold(), "keys": keys})
         }
     };
-    (action["kind"], action["party"]) = (json!(instruction.name()), json!(party.to_bech32m()));
+
+    action["kind"] = json!(instruction.name());
+    action["party"] = json!(party.to_bech32m());
     without_nulls(action)
 }
 

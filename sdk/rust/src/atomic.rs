@@ -88,7 +88,9 @@ impl SigningContext {
 impl Client {
     /// Returns the context of the sender's next transaction, with the minimum fee. It does not reserve the nonce.
     pub async fn context(&self, sender: Address, expiry_blocks: u64) -> Result<SigningContext, ClientError> {
-        let (chain, account) = (self.chain().await?, self.account(sender).await?);
+        let chain = self.chain().await?;
+        let account = self.account(sender).await?;
+
         let terms = Terms {
             chain: Self::chain_id(&chain)?,
             nonce: account.next_nonce.max(account.nonce),

@@ -122,6 +122,7 @@ impl Client {
             let found = self.call(self.ledger().get_account(request)).await?;
             confirmed(height, found.height).map(|_| found)
         };
+
         // A node that is not current accepts connections, so `connect` does not skip it.
         for _ in 1..self.route.urls.len() {
             match read().await {
@@ -175,6 +176,7 @@ impl Client {
                 Err(error) if error.code() == Some(Code::NotFound) && start.elapsed() < wait => continue,
                 found => found?,
             };
+
             let receipt = found.receipt.filter(|receipt| receipt.transaction_id == id.0);
             let receipt =
                 receipt.ok_or_else(|| ClientError::InvalidResponse(format!("a receipt that is not for {id}")))?;

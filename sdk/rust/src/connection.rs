@@ -89,19 +89,23 @@ pub fn node_url(address: &str) -> Result<String, ClientError> {
     if address.is_empty() {
         return Err(refuse("is empty (--node, or BIZRA_NODE)"));
     }
+
     let (scheme, rest) = address.split_once("://").map_or((None, address), |(scheme, rest)| (Some(scheme), rest));
     let protocol = match scheme.map(str::to_ascii_lowercase).as_deref() {
         None | Some("http") => "http",
         Some("https") => "https",
         Some(_) => return Err(refuse("is not an http:// or https:// URL")),
     };
+
     // gRPC has its own paths.
     let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
     let uri: Uri = format!("{protocol}://{authority}")
         .parse()
         .map_err(|error| refuse(&format!("is not a valid URL ({error})")))?;
+
     // A URL without a port uses the scheme's default. A bare host name uses the node's gRPC port.
-    let port = if scheme.is_none() && uri.port().is_none() { format!(":{}", port::GRPC) } else { String::new() };
+    let is_bare_host = scheme.is_none() && uri.port().is_none();
+    let port = if is_bare_host { format!(":{}", port::GRPC) } else { String::new() };
     Ok(format!("{protocol}://{authority}{port}"))
 }
 
@@ -115,6 +119,7 @@ pub fn endpoint(url: &str) -> Result<Endpoint, String> {
     if !url.starts_with("https://") {
         return Ok(endpoint);
     }
+
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     roots.add_parsable_certificates(private_cas(&std::env::var(CA).unwrap_or_default())?);
@@ -123,6 +128,7 @@ pub fn endpoint(url: &str) -> Result<Endpoint, String> {
             "cannot verify {url}, because the system has no CA certificates; install them, or set {CA}"
         ));
     }
+
     let tls = ClientTlsConfig::new().trust_anchors(roots.roots);
     endpoint.tls_config(tls).map_err(|error| format!("cannot use TLS for {url}: {}", root_cause(&error)))
 }

@@ -55,6 +55,81 @@ pub enum Agreement {
     NotApplied,
 }
 
+/// An outcome that one node states for a payment.
+struct Claim {
+    /// The index of the version that was applied, or 0 if none was.
+    version: usize,
+    outcome: Agreement,
+}
+
+impl Claim {
+    const NOT_APPLIED: Self = Self { version: 0, outcome: Agreement::NotApplied };
+
+    /// Reads a node's outcomes for all versions. Returns `None` if they do not decide the payment.
+    fn of(outcomes: &[Option<Outcome>]) -> Option<Self> {
+        let responses: Vec<_> = outcomes.iter().map(Option::as_ref).map(response).collect();
+        match decide(&responses, Situation::default()) {
+            Step::Finalized(version) => match &outcomes[version] {
+                Some(Outcome::Finalized(receipt)) if receipt.failure.is_none() => {
+                    Some(Self { version, outcome: Agreement::Applied(receipt.clone()) })
+                }
+                _ => Some(Self::NOT_APPLIED),
+            },
+            Step::Superseded => Some(Self::NOT_APPLIED),
+            _ if responses == [Response::Expired] => Some(Self::NOT_APPLIED),
+            _ => None,
+        }
+    }
+}
+
+/// What a node has sent on a stream of submissions.
+struct StreamEvents {
+    /// The latest event for each transaction ID.
+    by_id: HashMap<Vec<u8>, Event>,
+    missing_admissions: usize,
+}
+
+impl StreamEvents {
+    fn new(transactions: usize) -> Self {
+        Self { by_id: HashMap::new(), missing_admissions: transactions }
+    }
+
+    fn has_all_admissions(&self) -> bool {
+        self.missing_admissions == 0
+    }
+
+    fn add(&mut self, event: Event) {
+        let id = match &event {
+            Event::Admission(admission) => {
+                self.missing_admissions = self.missing_admissions.saturating_sub(1);
+                &admission.transaction_id
+            }
+            Event::Receipt(receipt) => &receipt.transaction_id,
+        };
+
+        // A receipt can overtake its admission if another validator ordered a copy.
+        let has_receipt = matches!(self.by_id.get(id), Some(Event::Receipt(_)));
+        if !has_receipt {
+            self.by_id.insert(id.clone(), event);
+        }
+    }
+
+    fn outcome(&self, id: TransactionId, transaction: &Bytes) -> Option<Outcome> {
+        // A node names no ID for bytes that it cannot decode.
+        let nameless = self.by_id.get(&[][..]).filter(|_| self.has_all_admissions());
+
+        match self.by_id.get(&id.0[..]).or(nameless)? {
+            Event::Receipt(receipt) if receipt.transaction_id == id.0 => {
+                Some(Outcome::Finalized(Receipt::of(id, receipt.clone(), transaction.clone())))
+            }
+            Event::Admission(admission) if !admission.rejection.is_empty() => {
+                Some(Outcome::Rejected(admission.clone()))
+            }
+            Event::Receipt(_) | Event::Admission(_) => None,
+        }
+    }
+}
+
 impl Client {
     /// Submits one transaction. Returns its rejection, or `None` if it was admitted.
     pub async fn submit_one(&self, transaction: &Bytes) -> Result<Option<v1::Admission>, ClientError> {
@@ -80,33 +155,22 @@ impl Client {
         if let [transaction] = transactions {
             return Ok(vec![self.execute_once(transaction, wait).await?]);
         }
+
         let ids: Vec<_> = transactions.iter().map(|bytes| TransactionId::of(bytes)).collect();
         let request = |part: &[Bytes]| v1::SubmitRequest { transactions: part.to_vec() };
         let requests: Vec<_> = transactions.chunks(MESSAGE_TRANSACTIONS).map(request).collect();
         let mut stream = self.call(self.ledger().submit_stream(futures::stream::iter(requests))).await?;
-        let (mut events, mut responses) = (HashMap::new(), 0);
+
+        let mut events = StreamEvents::new(ids.len());
         loop {
             // On a slow link, the transactions may take longer than `wait` to arrive.
-            let patience = if responses < ids.len() { Duration::MAX } else { wait };
-            let Ok(message) = tokio::time::timeout(patience, self.watch(stream.message())).await else { break };
+            let timeout = if events.has_all_admissions() { wait } else { Duration::MAX };
+            let Ok(message) = tokio::time::timeout(timeout, self.watch(stream.message())).await else { break };
             let Some(event) = message?.and_then(|message| message.event) else { break };
-            responses += usize::from(matches!(event, Event::Admission(_)));
-            let (Event::Admission(v1::Admission { transaction_id, .. })
-            | Event::Receipt(v1::Receipt { transaction_id, .. })) = &event;
-            // A receipt can overtake its admission if another validator ordered a copy.
-            if !matches!(events.get(transaction_id), Some(Event::Receipt(_))) {
-                events.insert(transaction_id.clone(), event);
-            }
+            events.add(event);
         }
-        // A node names no ID for bytes that it cannot decode.
-        let nameless = events.get(&[][..]).filter(|_| responses >= ids.len());
-        let outcome = |(id, bytes): (TransactionId, &Bytes)| match events.get(&id.0[..]).or(nameless)?.clone() {
-            Event::Receipt(receipt) => {
-                (receipt.transaction_id == id.0).then(|| Outcome::Finalized(Receipt::of(id, receipt, bytes.clone())))
-            }
-            Event::Admission(admission) => (!admission.rejection.is_empty()).then_some(Outcome::Rejected(admission)),
-        };
-        Ok(ids.into_iter().zip(transactions).map(outcome).collect())
+
+        Ok(ids.into_iter().zip(transactions).map(|(id, transaction)| events.outcome(id, transaction)).collect())
     }
 
     async fn execute_once(&self, transaction: &Bytes, wait: Duration) -> Result<Option<Outcome>, ClientError> {
@@ -122,14 +186,17 @@ impl Client {
     /// Resends an admitted transaction until the node has a receipt, or until resending cannot help. After an
     /// error, such as the timeout, the transaction may still be applied.
     pub async fn outcome(&self, transaction: &Bytes, timeout: Duration) -> Result<Outcome, ClientError> {
-        let (id, start) = (TransactionId::of(transaction), Instant::now());
+        let id = TransactionId::of(transaction);
+        let start = Instant::now();
         loop {
-            match self.receipt(id, timeout.saturating_sub(start.elapsed()).min(RESEND_INTERVAL)).await {
+            let wait = timeout.saturating_sub(start.elapsed()).min(RESEND_INTERVAL);
+            match self.receipt(id, wait).await {
                 Err(error) if error.code() == Some(Code::NotFound) && start.elapsed() < timeout => {}
                 result => return result.map(Outcome::Finalized),
             }
+
             if let Ok(Some(admission)) = self.submit_one(transaction).await
-                && decide(&[Response::of_rejection(&admission.rejection)], Situation::default()) != Step::Resend
+                && !can_resending_help(&admission)
             {
                 return Ok(Outcome::Rejected(admission));
             }
@@ -145,27 +212,20 @@ impl Client {
     /// Like [`Self::agreement`], for all versions of a payment.
     pub(crate) async fn agreement_on(&self, versions: &[Bytes]) -> Option<Agreement> {
         let urls: BTreeSet<_> = self.route.urls.iter().collect();
+        let faulty_max = (urls.len() / 3).max(1);
         // Nodes must also agree on the version, because it may be a cancellation.
-        let mut witnesses = vec![Witnesses::new((urls.len() / 3).max(1)); versions.len()];
+        let mut witnesses = vec![Witnesses::new(faulty_max); versions.len()];
+
         let start = Instant::now();
         while urls.len() > 1 && start.elapsed() < AGREEMENT_TIMEOUT {
             let asked = urls.iter().map(|url| tokio::time::timeout(AGREEMENT_TIMEOUT, self.ask(url, versions)));
             for (node, answer) in join_all(asked).await.into_iter().enumerate() {
                 let Ok(Ok(outcomes)) = answer else { continue };
-                let responses: Vec<_> = outcomes.iter().map(Option::as_ref).map(response).collect();
-                let (version, stated) = match decide(&responses, Situation::default()) {
-                    Step::Finalized(version) => match &outcomes[version] {
-                        Some(Outcome::Finalized(receipt)) if receipt.failure.is_none() => {
-                            (version, Agreement::Applied(receipt.clone()))
-                        }
-                        _ => (0, Agreement::NotApplied),
-                    },
-                    Step::Superseded => (0, Agreement::NotApplied),
-                    _ if responses == [Response::Expired] => (0, Agreement::NotApplied),
-                    _ => continue,
-                };
-                if witnesses[version].confirm(node, matches!(stated, Agreement::Applied(_))) {
-                    return Some(stated);
+                let Some(claim) = Claim::of(&outcomes) else { continue };
+
+                let is_applied = matches!(claim.outcome, Agreement::Applied(_));
+                if witnesses[claim.version].confirm(node, is_applied) {
+                    return Some(claim.outcome);
                 }
             }
             tokio::time::sleep(AGREEMENT_POLL).await;
@@ -176,6 +236,10 @@ impl Client {
     async fn ask(&self, url: &str, versions: &[Bytes]) -> Result<Vec<Option<Outcome>>, ClientError> {
         Self::connect_with(url, self.credentials.clone()).await?.execute_all(versions, AGREEMENT_POLL).await
     }
+}
+
+fn can_resending_help(rejected: &v1::Admission) -> bool {
+    decide(&[Response::of_rejection(&rejected.rejection)], Situation::default()) == Step::Resend
 }
 
 /// Shortens an expiry, in blocks, by a random amount of up to a quarter. Two identical payments at the same height, made

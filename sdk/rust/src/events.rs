@@ -10,6 +10,9 @@ use self::event_metadata::{ACCOUNTS, AFTER, ASSETS, COMMON_HEIGHT, CURSORS, FROM
 use crate::client::{Client, RETRY_PAUSE, retry, within_deadline};
 use crate::error::ClientError;
 
+/// A position has a height and an index. A cursor has further fields.
+const POSITION_FIELDS: usize = 2;
+
 /// The metadata keys of `Events/Subscribe`.
 pub mod event_metadata {
     /// Request: send an event without a type when the stream is idle, so that a dead connection can be detected.
@@ -122,8 +125,9 @@ impl Client {
             }
         })
         .await;
+
         // A position may be mistyped, but a cursor comes from a node that had its block.
-        let has_cursor = options.after.as_ref().is_some_and(|after| after.split(':').count() > 2);
+        let has_cursor = options.after.as_ref().is_some_and(|after| after.split(':').count() > POSITION_FIELDS);
         let mut watcher = Watcher { client: self.clone(), options, connection: None };
         match connected {
             Err(error) if has_cursor && self.is_behind(&watcher.options, &error).await => {}
@@ -131,7 +135,8 @@ impl Client {
                 let connection = watcher.connection.insert(connected??);
                 let request = &mut watcher.options.request;
                 if request.from.is_none() {
-                    (request.from, request.after) = (connection.from, false);
+                    request.from = connection.from;
+                    request.after = false;
                 }
             }
         }
@@ -140,7 +145,9 @@ impl Client {
 
     async fn subscribe(&self, options: &WatchOptions) -> Result<Connection, WatchError> {
         let turn = self.route.turn();
-        let (request, mut events) = (options.to_request()?, EventsClient::new(self.channel()));
+        let request = options.to_request()?;
+        let mut events = EventsClient::new(self.channel());
+
         let response = self.watch(async {
             match events.subscribe(request).await {
                 Ok(response) => Ok(Ok(response)),
@@ -148,20 +155,29 @@ impl Client {
             }
         });
         let (metadata, stream, _) = response.await??.into_parts();
+
         let lineage = text(&metadata, LINEAGE).map(str::to_owned);
-        if lineage.is_none() && !(options.accounts.is_empty() && options.assets.is_empty()) {
+        let has_filter = !options.accounts.is_empty() || !options.assets.is_empty();
+        if has_filter && lineage.is_none() {
             let message = "this node cannot filter by account or asset; upgrade it, or remove the filter".to_owned();
             return Err(ClientError::Status { code: Code::Unimplemented, message }.into());
         }
-        let (opening, from) = (text(&metadata, AFTER).map(str::to_owned), text(&metadata, FROM).and_then(position));
+
+        let opening = text(&metadata, AFTER).map(str::to_owned);
+        let from = text(&metadata, FROM).and_then(position);
         Ok(Connection { stream, turn, lineage, opening, from })
     }
 
     /// True unless the node has pruned the position. A node that is behind rejects it with the same code.
     async fn is_behind(&self, options: &WatchOptions, error: &ClientError) -> bool {
+        if error.code() != Some(Code::OutOfRange) {
+            return false;
+        }
+
         let start = options.after.as_deref().and_then(position).or(options.request.from);
         let height = start.map_or(0, |start| start.height);
-        error.code() == Some(Code::OutOfRange) && !self.chain().await.is_ok_and(|chain| chain.oldest_height > height)
+        let is_pruned = self.chain().await.is_ok_and(|chain| chain.oldest_height > height);
+        !is_pruned
     }
 }
 
@@ -171,8 +187,10 @@ impl WatchOptions {
         let mut request = self.request.clone();
         if let Some(after) = &self.after {
             // Older nodes ignore the metadata.
-            (request.from, request.after) = (Some(position(after).ok_or_else(invalid)?), true);
+            request.from = Some(position(after).ok_or_else(invalid)?);
+            request.after = true;
         }
+
         let mut request = Request::new(request);
         for (key, value) in [
             (HEARTBEAT, "1".to_owned()),
@@ -210,8 +228,10 @@ impl Watcher {
             Some(connection) => connection,
             empty => empty.insert(self.client.subscribe(&self.options).await?),
         };
+
         let result = connection.receive(self.options.after.as_deref()).await;
         let result = result.inspect_err(|error| self.client.leave_if_unavailable(connection.turn, error));
+
         match &result {
             Ok(Some(update)) => self.options.after = Some(update.cursor.clone()),
             Ok(None) if self.options.request.history_only => {}
@@ -227,19 +247,23 @@ impl Connection {
         if let Some(cursor) = self.opening.take().filter(|cursor| Some(cursor.as_str()) != last) {
             return Ok(Some(Update { cursor, event: None }));
         }
+
         while let Some(event) = within_deadline(self.stream.message()).await? {
-            let cursor = match &self.lineage {
-                Some(lineage) => {
-                    format!("{}:{}:{}:{lineage}", event.height, event.index, hex::encode(&event.block_hash))
-                }
-                None => format!("{}:{}", event.height, event.index),
-            };
+            let cursor = self.cursor(&event);
             // A heartbeat at height 0 has no position.
             if event.height > 0 && Some(cursor.as_str()) != last {
                 return Ok(Some(Update { cursor, event: Some(event).filter(|event| !event.r#type.is_empty()) }));
             }
         }
         Ok(None)
+    }
+
+    fn cursor(&self, event: &v1::Event) -> String {
+        let v1::Event { height, index, block_hash, .. } = event;
+        match &self.lineage {
+            Some(lineage) => format!("{height}:{index}:{}:{lineage}", hex::encode(block_hash)),
+            None => format!("{height}:{index}"),
+        }
     }
 }
 

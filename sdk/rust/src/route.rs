@@ -73,10 +73,18 @@ impl Route {
 }
 
 fn pause(headers: &MetadataMap) -> Option<Duration> {
-    let number = |name| headers.get(name)?.to_str().ok()?.split([',', ';']).next()?.trim().parse::<u32>().ok();
-    let (limit, remaining) = (number("x-ratelimit-limit")?, number("x-ratelimit-remaining")?);
-    let reset = Duration::from_secs(number("x-ratelimit-reset")?.min(PERIOD_MAX_SECONDS).into());
-    (remaining < limit / 2).then(|| reset * SHARERS / (remaining + SHARERS))
+    let limit = first_number(headers, "x-ratelimit-limit")?;
+    let remaining = first_number(headers, "x-ratelimit-remaining")?;
+    let reset_seconds = first_number(headers, "x-ratelimit-reset")?.min(PERIOD_MAX_SECONDS);
+
+    let is_half_used = remaining < limit / 2;
+    is_half_used.then(|| Duration::from_secs(reset_seconds.into()) * SHARERS / (remaining + SHARERS))
+}
+
+/// Reads the number with which a header begins, as in `1000, 1000;w=60`.
+fn first_number(headers: &MetadataMap, name: &str) -> Option<u32> {
+    let value = headers.get(name)?.to_str().ok()?;
+    value.split([',', ';']).next()?.trim().parse().ok()
 }
 
 #[cfg(test)]

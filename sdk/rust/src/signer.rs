@@ -78,8 +78,10 @@ impl Signer {
     pub async fn sign_all(signers: &[Self], unsigned: &UnsignedTransaction) -> Result<Bytes, SignerError> {
         let find = |key: &Address| signers.iter().find(|signer| signer.address == *key).ok_or(WrongSignature(*key));
         let listed = unsigned.signers().iter().map(find).collect::<Result<Vec<_>, _>>()?;
+
         let requests: Vec<_> = listed.iter().map(|signer| (signer.sign)(unsigned.message().to_vec())).collect();
-        Ok(unsigned.attach_all(&try_join_all(requests).await.map_err(SignerError::Failed)?)?)
+        let signatures = try_join_all(requests).await.map_err(SignerError::Failed)?;
+        Ok(unsigned.attach_all(&signatures)?)
     }
 }
 
@@ -105,12 +107,16 @@ pub fn parse_secret_key(file: &[u8]) -> Result<SigningKey, String> {
 
 /// Explains why `text` is not a valid key, without revealing its content.
 fn format_hint(text: &str) -> &'static str {
-    let is_hex = |text: &str| text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    const HEX_LENGTH: usize = 64;
+    /// The hex digits in base64, with or without a newline.
+    const BASE64_LENGTH: usize = 88;
+
+    let is_hex = |text: &str| text.len() == HEX_LENGTH && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     if text.strip_prefix("0x").is_some_and(is_hex) {
         "it begins with 0x; remove the prefix"
     } else if is_hex(text) {
         "it has digits in upper case; write them in lower case"
-    } else if text.len() == 88 && text.ends_with('=') {
+    } else if text.len() == BASE64_LENGTH && text.ends_with('=') {
         "it is base64-encoded, as in a Secret; decode it with `base64 -d`"
     } else {
         "it does not contain 64 lower-case hex digits, as written by `keygen`"

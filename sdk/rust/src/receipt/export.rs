@@ -21,8 +21,12 @@ impl Client {
         let height = retry(|| self.receipt(id, Duration::ZERO)).await?.height;
         loop {
             let found = self.try_proof(id).await;
-            if found.is_ok() || start.elapsed() > PROOF_TIMEOUT || retry(|| self.chain()).await?.oldest_height > height
-            {
+            if found.is_ok() || start.elapsed() > PROOF_TIMEOUT {
+                return found;
+            }
+
+            let is_pruned = retry(|| self.chain()).await?.oldest_height > height;
+            if is_pruned {
                 return found;
             }
             tokio::time::sleep(RETRY_PAUSE).await;
@@ -43,12 +47,14 @@ impl Client {
         if transaction.is_empty() {
             return Err(invalid("a receipt without its transaction; use an archive node"));
         }
+
         let certificate =
             Headers::decode(headers.clone().into()).map_err(|_| invalid("malformed headers"))?.finalization;
         let request = v1::GetValidatorSetRequest { epoch: Some(certificate.vote.epoch.0) };
         let members = retry(|| async { self.call(self.ledger().get_validator_set(request)).await }).await?.members;
         let signers = certificate.signatures.iter().map(|(index, _)| members.get(usize::from(index.0)));
         let signers = signers.map(|member| Some(hex::encode(&member?.consensus_key))).collect::<Option<_>>();
+
         Ok(OfflineReceipt {
             version: VERSION,
             genesis_hash: retry(|| self.chain()).await?.genesis_hash,

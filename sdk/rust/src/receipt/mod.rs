@@ -110,6 +110,7 @@ impl OfflineReceipt {
         if self.version != VERSION {
             return Err(malformed(format_args!("it has version {}, and this program reads {VERSION}", self.version)));
         }
+
         let genesis_hash = decode_hex(&self.genesis_hash).ok_or_else(|| malformed("genesisHash is not a hash"))?;
         let transaction = lowercase_hex(&self.transaction).ok_or_else(|| malformed("transaction is not hex"))?;
         let decoded = AnyTransaction::decode_any(&transaction).map_err(malformed)?;
@@ -118,31 +119,48 @@ impl OfflineReceipt {
         let (first, last) = blocks.first().zip(blocks.last()).ok_or_else(|| malformed("it has no header"))?;
         let signers = self.signers(&finalization).ok_or_else(|| malformed("signers does not match the signatures"))?;
 
-        if (genesis_hash, decoded.terms.chain) != (trusted.genesis_hash.0, trusted.chain)
-            || decoded.envelope.as_ref().is_some_and(|envelope| envelope.genesis_hash != trusted.genesis_hash)
-        {
+        if genesis_hash != trusted.genesis_hash.0 || !is_for_chain(&decoded, trusted) {
             return Err(ReceiptError::WrongChain);
         }
-        let (id, proof) = (TransactionId::of(&transaction), &self.proof);
-        let failure = if proof.transaction_id != id.to_string() {
-            Err(ProofError::Malformed("transactionId"))
-        } else if proof.checkpoint != first.checkpoint.height.0 {
-            Err(ProofError::Malformed("checkpoint"))
-        } else {
-            proof.verify(first.checkpoint.receipts)
-        };
-        let failure = failure.map_err(ReceiptError::InvalidProof)?.map(|failure| failure.reason().to_owned());
+
+        let id = TransactionId::of(&transaction);
+        let failure = self.verify_proof(id, first).map_err(ReceiptError::InvalidProof)?;
+
         // In format 2 the ID, and therefore the proof, does not cover the signatures.
         if decoded.envelope.is_some() && !decoded.has_valid_signatures() {
             return Err(ReceiptError::InvalidSignature);
         }
-        if !blocks.windows(2).all(|pair| pair[1].parent == pair[0].digest()) || !finalizes(&finalization, last) {
+
+        let are_consecutive = blocks.windows(2).all(|pair| pair[1].parent == pair[0].digest());
+        if !are_consecutive || !finalizes(&finalization, last) {
             return Err(ReceiptError::InvalidHeaders);
         }
-        trusted.clone().follow(links, last.epoch)?.check_certificate(&finalization, &signers)?;
-        let (height, index) = (proof.height, proof.index);
-        let receipt = Receipt { id, height, index, failure, failed_action: None, transaction: transaction.into() };
+
+        let validators = trusted.clone().follow(links, last.epoch)?;
+        validators.check_certificate(&finalization, &signers)?;
+
+        let receipt = Receipt {
+            id,
+            height: self.proof.height,
+            index: self.proof.index,
+            failure,
+            failed_action: None,
+            transaction: transaction.into(),
+        };
         Ok(VerifiedReceipt { receipt, epoch: last.epoch.0 })
+    }
+
+    /// Checks that the header commits to the transaction's outcome. Returns the reason if the transaction failed.
+    fn verify_proof(&self, id: TransactionId, header: &Block) -> Result<Option<String>, ProofError> {
+        if self.proof.transaction_id != id.to_string() {
+            return Err(ProofError::Malformed("transactionId"));
+        }
+        if self.proof.checkpoint != header.checkpoint.height.0 {
+            return Err(ProofError::Malformed("checkpoint"));
+        }
+
+        let failure = self.proof.verify(header.checkpoint.receipts)?;
+        Ok(failure.map(|failure| failure.reason().to_owned()))
     }
 
     /// Returns the signers if there is a distinct one for each signature.
@@ -151,6 +169,11 @@ impl OfflineReceipt {
         let distinct = signers.iter().collect::<BTreeSet<_>>().len();
         (distinct == signers.len() && distinct == certificate.signatures.len()).then_some(signers)
     }
+}
+
+fn is_for_chain(transaction: &AnyTransaction<'_>, trusted: &Validators) -> bool {
+    transaction.terms.chain == trusted.chain
+        && transaction.envelope.as_ref().is_none_or(|envelope| envelope.genesis_hash == trusted.genesis_hash)
 }
 
 fn malformed(what: impl std::fmt::Display) -> ReceiptError {
@@ -163,5 +186,5 @@ fn lowercase_hex(text: &str) -> Option<Vec<u8>> {
 
 /// True if the certificate's vote finalizes this block. Signatures are not checked.
 fn finalizes(Certificate { vote, .. }: &Certificate, block: &Block) -> bool {
-    (vote.kind, vote.epoch, vote.digest) == (VoteKind::Finalize, block.epoch, block.digest())
+    vote.kind == VoteKind::Finalize && vote.epoch == block.epoch && vote.digest == block.digest()
 }

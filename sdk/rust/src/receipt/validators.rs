@@ -96,6 +96,7 @@ impl Validators {
             if self.epoch >= until {
                 break;
             }
+
             let invalid = ReceiptError::InvalidLink(self.epoch.0);
             let link = lowercase_hex(text).and_then(|bytes| Link::decode(bytes.into()).ok()).ok_or(invalid.clone())?;
             if link.block.epoch >= until {
@@ -110,14 +111,23 @@ impl Validators {
 
     /// The link may end any later epoch: its signatures cover that epoch, and they must be a quorum of this list.
     fn after(self, Link { block, finalization, next }: &Link) -> Option<Self> {
-        let indices = || finalization.signatures.iter().map(|(index, _)| usize::from(index.0));
-        let signers: Vec<_> = indices().map(|index| Some(self.members.get(index)?.0)).collect::<Option<_>>()?;
-        let (epoch, domain) = (block.epoch.next(), self.domain);
-        let is_valid = block.boundary?.validators == validators_hash(epoch, next)
-            && finalizes(finalization, block)
-            && indices().is_sorted_by(|left, right| left < right)
-            && self.check_certificate(finalization, &signers).is_ok();
-        Some(self.with_epoch(epoch, domain, next)).filter(|next| is_valid && next.has_valid_members())
+        let indices = finalization.signatures.iter().map(|(index, _)| usize::from(index.0));
+        let signers: Vec<_> = indices.clone().map(|index| Some(self.members.get(index)?.0)).collect::<Option<_>>()?;
+
+        let epoch = block.epoch.next();
+        let commits_to_next = block.boundary?.validators == validators_hash(epoch, next);
+        if !commits_to_next || !finalizes(finalization, block) {
+            return None;
+        }
+
+        // Strictly ascending indices cannot repeat a signer.
+        if !indices.is_sorted_by(|left, right| left < right) {
+            return None;
+        }
+        self.check_certificate(finalization, &signers).ok()?;
+
+        let domain = self.domain;
+        Some(self.with_epoch(epoch, domain, next)).filter(Self::has_valid_members)
     }
 
     /// Checks every signature, and that the trusted signers are a quorum.
@@ -127,14 +137,19 @@ impl Validators {
         signers: &[[u8; 32]],
     ) -> Result<(), ReceiptError> {
         let message = certificate.vote.signed_bytes(self.domain);
-        if !signers.iter().zip(&certificate.signatures).all(|(key, (_, signature))| verify(*key, *signature, &message))
-        {
-            return Err(ReceiptError::InvalidSignature);
+        for (key, (_, signature)) in signers.iter().zip(&certificate.signatures) {
+            if !verify(*key, *signature, &message) {
+                return Err(ReceiptError::InvalidSignature);
+            }
         }
-        let (mut signed, mut total) = (0_u128, 0_u128);
+
+        let mut signed = 0_u128;
+        let mut total = 0_u128;
         for (key, power) in &self.members {
             total += u128::from(*power);
-            signed += if signers.contains(key) { u128::from(*power) } else { 0 };
+            if signers.contains(key) {
+                signed += u128::from(*power);
+            }
         }
         if Thresholds::of(total).is_quorum(signed) { Ok(()) } else { Err(ReceiptError::NoQuorum) }
     }
@@ -152,6 +167,7 @@ impl TryFrom<ListFile> for Validators {
         if file.version != VERSION {
             return Err("its version is not 1");
         }
+
         let member = |one: &ListedValidator| Some((decode_hex(&one.public_key)?, one.power.parse().ok()?));
         let list = Self {
             chain: ChainId::new(&file.chain_id).ok_or("chainId is not a chain ID")?,

@@ -81,21 +81,22 @@ impl Page for v1::ListChangesResponse {
     }
 
     fn read(self) -> Option<(Vec<Change>, String)> {
-        let read = |row: v1::ControlChange| {
-            let party = address(row.party)?;
-            Some(Change {
-                height: row.height,
-                index: row.index,
-                time_milliseconds: row.time_milliseconds,
-                transaction_id: TransactionId(row.transaction_id.try_into().ok()?),
-                kind: row.kind,
-                asset: row.asset.map(AssetId),
-                party,
-                account: optional(row.account).ok()?.map(Address),
-                keys: if let Some(keys) = row.keys { Some(read_keys(party, keys)?) } else { None },
-                memo: row.memo,
-            })
-        };
-        Some((self.changes.into_iter().map(read).collect::<Option<_>>()?, self.next))
+        Some((self.changes.into_iter().map(read_change).collect::<Option<_>>()?, self.next))
     }
+}
+
+fn read_change(row: v1::ControlChange) -> Option<Change> {
+    let party = address(row.party)?;
+    Some(Change {
+        height: row.height,
+        index: row.index,
+        time_milliseconds: row.time_milliseconds,
+        transaction_id: TransactionId(row.transaction_id.try_into().ok()?),
+        kind: row.kind,
+        asset: row.asset.map(AssetId),
+        party,
+        account: optional(row.account).ok()?.map(Address),
+        keys: if let Some(keys) = row.keys { Some(read_keys(party, keys)?) } else { None },
+        memo: row.memo,
+    })
 }

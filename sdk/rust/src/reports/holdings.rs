@@ -34,7 +34,10 @@ impl Client {
         let fetch = move |after| {
             let request = v1::ListHoldingsRequest { account: account.0.to_vec(), after, limit: PAGE_ROWS };
             let client = client.clone();
-            async move { Ok((account, client.call(StatementsClient::new(client.channel()).list_holdings(request)).await?)) }
+            async move {
+                let page = client.call(StatementsClient::new(client.channel()).list_holdings(request)).await?;
+                Ok((account, page))
+            }
         };
         Ok(paged(fetch).await?.1)
     }
@@ -67,7 +70,8 @@ impl Page for v1::ListHoldersResponse {
     type Row = ListedHolding;
 
     fn read(self) -> Option<(Vec<ListedHolding>, String)> {
-        let (unit, height) = (Unit::read(self.unit)?, self.height);
+        let unit = Unit::read(self.unit)?;
+        let height = self.height;
         let read = |v1::AssetHolder { address: holder, balance, allowed, frozen }| {
             Some(ListedHolding { address: address(holder)?, unit, balance, allowed, frozen, height })
         };

@@ -43,9 +43,11 @@ impl Unit {
     fn read(unit: Option<v1::AssetUnit>) -> Option<Self> {
         let v1::AssetUnit { asset, code, decimals, issuer } = unit?;
         let asset = AssetId(asset);
-        let name = if asset == AssetId::COIN { None } else { Some((AssetCode::new(&code)?, address(issuer)?)) };
-        let (code, issuer) = name.unzip();
-        Some(Self { asset, code, decimals: decimals.try_into().ok()?, issuer })
+        let decimals = decimals.try_into().ok()?;
+        if asset == AssetId::COIN {
+            return Some(Self { asset, code: None, decimals, issuer: None });
+        }
+        Some(Self { asset, code: Some(AssetCode::new(&code)?), decimals, issuer: Some(address(issuer)?) })
     }
 }
 
@@ -70,22 +72,27 @@ where
 {
     let first = retry(|| fetch(String::new())).await?;
     let (rows, next) = first.clone().read().ok_or_else(malformed)?;
-    let known = first.gaps().to_vec();
+
+    let known_gaps = first.gaps().to_vec();
     let later = stream::try_unfold(next, move |after| {
-        let (fetch, known) = (fetch.clone(), known.clone());
+        let fetch = fetch.clone();
+        let known_gaps = known_gaps.clone();
         async move {
             if after.is_empty() {
                 return Ok::<_, ClientError>(None);
             }
+
             let page = retry(|| fetch(after.clone())).await?;
-            if page.gaps().iter().any(|gap| !known.contains(gap)) {
+            if page.gaps().iter().any(|gap| !known_gaps.contains(gap)) {
                 let message = "history was pruned during the listing; request it again".to_owned();
                 return Err(ClientError::Status { code: Code::OutOfRange, message });
             }
+
             let (rows, next) = page.read().filter(|(_, next)| *next != after).ok_or_else(malformed)?;
             Ok(Some((stream::iter(rows).map(Ok::<_, ClientError>), next)))
         }
     });
+
     Ok((first, stream::iter(rows).map(Ok).chain(later.try_flatten()).boxed()))
 }
 

@@ -18,6 +18,16 @@ pub enum Boundary {
     TimeMilliseconds(u64),
 }
 
+impl Boundary {
+    fn height(self) -> Option<u64> {
+        if let Self::Height(height) = self { Some(height) } else { None }
+    }
+
+    fn time_milliseconds(self) -> Option<u64> {
+        if let Self::TimeMilliseconds(time) = self { Some(time) } else { None }
+    }
+}
+
 /// The period of a statement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Period {
@@ -73,21 +83,15 @@ pub struct Movement {
 impl Client {
     /// Returns a statement. Fails with the code `Unimplemented` if the node has no PostgreSQL read model.
     pub async fn statement(&self, account: Address, asset: AssetId, period: Period) -> Result<Statement, ClientError> {
-        let [(from_height, from_time_milliseconds), (to_height, to_time_milliseconds)] =
-            [period.from, period.to].map(|end| match end {
-                Some(Boundary::Height(height)) => (Some(height), None),
-                Some(Boundary::TimeMilliseconds(time)) => (None, Some(time)),
-                None => (None, None),
-            });
         let client = self.clone();
         let fetch = move |after| {
             let request = v1::GetStatementRequest {
                 account: account.0.to_vec(),
                 asset: asset.0,
-                from_height,
-                to_height,
-                from_time_milliseconds,
-                to_time_milliseconds,
+                from_height: period.from.and_then(Boundary::height),
+                to_height: period.to.and_then(Boundary::height),
+                from_time_milliseconds: period.from.and_then(Boundary::time_milliseconds),
+                to_time_milliseconds: period.to.and_then(Boundary::time_milliseconds),
                 after,
                 limit: PAGE_ROWS,
                 ..Default::default()
@@ -96,6 +100,7 @@ impl Client {
             async move { client.call(StatementsClient::new(client.channel()).get_statement(request)).await }
         };
         let (first, movements) = paged(fetch).await?;
+
         let v1::GetStatementResponse { unit, from_height, to_height, opening_balance, closing_balance, gaps, .. } =
             first;
         let unit = Unit::read(unit).ok_or_else(malformed)?;
@@ -109,7 +114,7 @@ fn reconciled(movements: Rows<Movement>, opening: Option<u64>, closing: Option<u
     let rows = stream::try_unfold((movements, opening), move |(mut movements, balance)| async move {
         match movements.try_next().await? {
             None if balance == closing => Ok(None),
-            Some(row) if balance.and_then(|before| before.checked_add_signed(row.amount)) == Some(row.balance) => {
+            Some(row) if follows_from(&row, balance) => {
                 let balance = Some(row.balance);
                 Ok(Some((row, (movements, balance))))
             }
@@ -121,23 +126,28 @@ fn reconciled(movements: Rows<Movement>, opening: Option<u64>, closing: Option<u
     rows.boxed()
 }
 
+fn follows_from(movement: &Movement, balance_before: Option<u64>) -> bool {
+    balance_before.and_then(|before| before.checked_add_signed(movement.amount)) == Some(movement.balance)
+}
+
 impl Page for v1::GetStatementResponse {
     type Row = Movement;
 
     fn read(self) -> Option<(Vec<Movement>, String)> {
-        let read = |row: v1::StatementMovement| {
-            Some(Movement {
-                height: row.height,
-                index: row.index,
-                time_milliseconds: row.time_milliseconds,
-                transaction_id: optional(row.transaction_id).ok()?.map(TransactionId),
-                kind: row.kind,
-                amount: row.amount,
-                balance: row.balance,
-                counterparty: optional(row.counterparty).ok()?.map(Address),
-                memo: row.memo,
-            })
-        };
-        Some((self.movements.into_iter().map(read).collect::<Option<_>>()?, self.next))
+        Some((self.movements.into_iter().map(read_movement).collect::<Option<_>>()?, self.next))
     }
+}
+
+fn read_movement(row: v1::StatementMovement) -> Option<Movement> {
+    Some(Movement {
+        height: row.height,
+        index: row.index,
+        time_milliseconds: row.time_milliseconds,
+        transaction_id: optional(row.transaction_id).ok()?.map(TransactionId),
+        kind: row.kind,
+        amount: row.amount,
+        balance: row.balance,
+        counterparty: optional(row.counterparty).ok()?.map(Address),
+        memo: row.memo,
+    })
 }

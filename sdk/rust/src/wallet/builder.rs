@@ -2,10 +2,12 @@
 
 use bizra_ledger::RECEIPT_BLOCKS;
 use bizra_transaction::Address;
+use tokio::sync::Notify;
 
 use super::chain::Chain;
 use super::issuer::Issuer;
 use super::store::{Store, load_journal};
+use super::waiters::Waiters;
 use super::{Journal, PayError, Policy, Shared, Wallet};
 use crate::client::{Client, retry};
 use crate::signer::Signer;
@@ -43,16 +45,15 @@ pub struct WalletBuilder {
 
 impl WalletBuilder {
     pub(super) fn new(client: Client, signer: Signer) -> Self {
-        let (options, policy) = Default::default();
         Self {
             client,
             signer,
-            options,
+            options: WalletOptions::default(),
             store: None,
             sponsor: None,
             expiry_blocks: EXPIRY_BLOCKS,
             min_height: 0,
-            policy,
+            policy: Policy::default(),
             starts_at_once: true,
         }
     }
@@ -105,6 +106,7 @@ impl WalletBuilder {
         let WalletOptions { journal, trust_node, account, co_signers: mut signers } = self.options;
         let account = account.unwrap_or(self.signer.address());
         signers.push(self.signer);
+
         let (sender, sender_signers) = self.sponsor.unwrap_or_else(|| (account, signers.clone()));
         let issuer = Issuer {
             account,
@@ -114,11 +116,13 @@ impl WalletBuilder {
             expiry_blocks: self.expiry_blocks,
             is_store_shared: self.store.is_some(),
         };
+
         let chain = retry(|| Chain::open(self.client.clone(), sender, self.min_height)).await?;
         let (records, log) = match journal {
             Some(journal) => load_journal(journal, &issuer, &chain).await.map(|(records, log)| (records, Some(log)))?,
             None => (Vec::new(), None),
         };
+
         let store = match self.store {
             Some(store) => {
                 store.bind(&chain.snapshot().name()).await?;
@@ -127,8 +131,9 @@ impl WalletBuilder {
             }
             None => Store::memory(records, log),
         };
-        let (policy, (waiters, wake)) = (Policy { trusts_node: trust_node, ..self.policy }, Default::default());
-        let shared = Shared { chain, issuer, store, policy, waiters, wake };
+
+        let policy = Policy { trusts_node: trust_node, ..self.policy };
+        let shared = Shared { chain, issuer, store, policy, waiters: Waiters::default(), wake: Notify::new() };
         if self.starts_at_once {
             shared.wake.notify_one();
         }

@@ -36,7 +36,8 @@ impl Rules {
     }
 
     async fn read(client: &Client) -> Result<Self, ClientError> {
-        let (taken, chain) = (Instant::now(), client.chain().await?);
+        let taken = Instant::now();
+        let chain = client.chain().await?;
         let minimum_fee = chain.policy.as_ref().map_or(0, |policy| policy.minimum_fee);
         Ok(Self { chain: Client::chain_id(&chain)?, genesis_hash: Client::genesis_hash(&chain), minimum_fee, taken })
     }
@@ -64,8 +65,11 @@ pub(super) struct Chain {
 
 impl Chain {
     pub(super) async fn open(client: Client, sender: Address, min_height: u64) -> Result<Self, ClientError> {
-        let (taken, account) = (Instant::now(), client.recent_account(sender, min_height).await?);
-        let snapshot = watch::Sender::new(Snapshot { rules: Rules::read(&client).await?, account, taken });
+        let taken = Instant::now();
+        let account = client.recent_account(sender, min_height).await?;
+        let rules = Rules::read(&client).await?;
+
+        let snapshot = watch::Sender::new(Snapshot { rules, account, taken });
         Ok(Self { client, sender, snapshot, seen_height: account.height.into() })
     }
 
@@ -81,15 +85,20 @@ impl Chain {
     /// Reads the account, and the rules if they are older than `rules_age_max`.
     pub(super) async fn refresh(&self, rules_age_max: Duration) -> Result<Snapshot, ClientError> {
         self.client.route.pace().await;
-        let (known, taken) = (self.snapshot(), Instant::now());
+
+        let known = self.snapshot();
+        let taken = Instant::now();
         let account = self.client.recent_account(self.sender, self.seen_height.load(Ordering::Relaxed)).await?;
         let is_recent = known.rules.taken.elapsed() < rules_age_max;
         let rules = if is_recent { known.rules } else { Rules::read(&self.client).await? };
         let snapshot = Snapshot { rules, account, taken };
-        if snapshot.name() != known.name() {
-            let (found, expected) = (snapshot.name(), known.name());
+
+        let found = snapshot.name();
+        let expected = known.name();
+        if found != expected {
             return Err(ClientError::InvalidResponse(format!("chain {found}, but the wallet belongs to {expected}")));
         }
+
         self.snapshot.send_replace(snapshot);
         Ok(snapshot)
     }

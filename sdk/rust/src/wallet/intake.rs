@@ -1,21 +1,23 @@
 //! The task that looks up the IDs of calls, and signs and stores the new ones in groups.
 
 use std::collections::{HashMap, HashSet};
+use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bizra_transaction::{Address, AnyAction, AssetId, Instruction, PartyAction, UnsignedTransaction};
+use bizra_transaction::{Address, AnyAction, AssetId, Instruction, PartyAction, Terms, UnsignedTransaction};
 use futures::{StreamExt as _, stream};
 use tokio::sync::mpsc;
 
 use super::chain::Snapshot;
 use super::issuer::{keys, sign};
-use super::record::{Record, Version};
+use super::record::{NO_SIGNATURE, Record, Version};
 use super::request::{sponsored, with_party};
 use super::steps::Fault;
 use super::waiters::{self, Reply};
 use super::{GROUP_MAX, PayError, Request, SIGNING_MAX, Shared};
-use crate::client::{RETRY_PAUSE, RETRY_TIME};
+use crate::client::{RETRY_PAUSE, RETRY_TIME, Receipt};
+use crate::error::ClientError;
 use crate::signer::{Signer, SignerError};
 
 /// How long the account is used while payments are open, and how long the minimum fee is.
@@ -26,15 +28,42 @@ const CANCELED: &str = "Canceled";
 
 pub(super) struct Call {
     pub(super) id: String,
-    pub(super) wish: Wish,
+    pub(super) kind: CallKind,
     pub(super) reply: Reply,
     pub(super) made: Instant,
 }
 
-pub(super) enum Wish {
+pub(super) enum CallKind {
     Execute(Request),
     Wait,
     Cancel,
+}
+
+impl Call {
+    fn must_cancel(&self, record: &Record) -> bool {
+        matches!(self.kind, CallKind::Cancel) && record.is_open && record.cancels().is_none()
+    }
+
+    /// Returns why this call cannot be answered with the record that has its ID.
+    fn conflict(&self, record: &Record, sender: Address) -> Option<PayError> {
+        if let CallKind::Execute(request) = &self.kind
+            && !record.matches(request.action(), request.capacity)
+        {
+            return Some(PayError::IdInUse(self.id.clone()));
+        }
+
+        if record.sender != sender && record.body.outcome.is_none() {
+            let sender = record.sender.to_bech32m();
+            let cause = format!("its sender is {sender}; use the same sponsor as before");
+            return Some(PayError::unknown(&self.id, cause));
+        }
+        None
+    }
+
+    fn answer(self, result: Result<Receipt, PayError>) {
+        // The caller may have left.
+        let _ = self.reply.send(result);
+    }
 }
 
 pub(super) async fn run(shared: Arc<Shared>, mut received: mpsc::UnboundedReceiver<Call>) {
@@ -45,21 +74,17 @@ pub(super) async fn run(shared: Arc<Shared>, mut received: mpsc::UnboundedReceiv
             let Some(call) = received.recv().await else { return };
             intake.calls.push(call);
         }
+
         let room = GROUP_MAX - intake.calls.len();
         intake.calls.extend(std::iter::from_fn(|| received.try_recv().ok()).take(room));
         intake.calls.retain(|call| !call.reply.is_closed());
+
         let Err(fault) = intake.attempt().await else {
             failing_since = None;
             continue;
         };
-        let since = *failing_since.get_or_insert_with(Instant::now);
-        let has_waited = |call: &mut Call| !fault.is_transient() || call.made.max(since).elapsed() >= RETRY_TIME;
-        for Call { id, reply, .. } in intake.calls.extract_if(.., has_waited) {
-            let _ = reply.send(Err(match &fault {
-                Fault::Node(error) => error.clone().into(),
-                Fault::Store(_) | Fault::Signer(_) => PayError::unknown(&id, &fault),
-            }));
-        }
+
+        intake.fail_calls(&fault, *failing_since.get_or_insert_with(Instant::now));
         if !intake.calls.is_empty() {
             tokio::time::sleep(RETRY_PAUSE).await;
         }
@@ -74,16 +99,58 @@ struct Intake<'a> {
 }
 
 /// A new record, and what to sign unless it has an outcome.
-struct Draft(Record, Option<(UnsignedTransaction, Vec<Signer>)>);
+struct Draft {
+    record: Record,
+    to_sign: Option<SigningJob>,
+}
+
+struct SigningJob {
+    unsigned: UnsignedTransaction,
+    signers: Vec<Signer>,
+}
+
+struct SigningFailure {
+    id: String,
+    error: SignerError,
+}
 
 impl Draft {
-    async fn sign(self) -> Result<Record, (String, SignerError)> {
-        let Self(mut record, unsigned) = self;
-        if let Some((unsigned, signers)) = unsigned {
-            record.add(sign(&signers, &unsigned, None).await.map_err(|error| (record.id.clone(), error))?);
+    async fn sign(self) -> Result<Record, SigningFailure> {
+        let Self { mut record, to_sign } = self;
+        let Some(SigningJob { unsigned, signers }) = to_sign else { return Ok(record) };
+
+        match sign(&signers, &unsigned, None).await {
+            Ok(version) => {
+                record.add(version);
+                Ok(record)
+            }
+            Err(error) => Err(SigningFailure { id: record.id, error }),
         }
-        Ok(record)
     }
+}
+
+/// Why a request gets no nonce.
+struct Refusal {
+    reason: &'static str,
+    detail: String,
+}
+
+impl Refusal {
+    fn new(reason: &'static str, detail: impl Into<String>) -> Self {
+        Self { reason, detail: detail.into() }
+    }
+
+    fn not_signed(cause: impl fmt::Display) -> Self {
+        Self::new("NotSigned", cause.to_string())
+    }
+}
+
+/// What a request would take from the sender's balance of the coin.
+struct Price {
+    fee: u64,
+    minimum_fee: u64,
+    /// The fee and the amount.
+    cost: u64,
 }
 
 /// What is left for the next request of a group.
@@ -94,27 +161,74 @@ struct Budget {
     is_sender_known: bool,
 }
 
+impl Budget {
+    /// Returns why the wallet does not sign this request.
+    fn refusal(&self, request: &Request, price: &Price) -> Option<Refusal> {
+        let Price { fee, minimum_fee, cost } = *price;
+        let balance = self.balance;
+
+        if let Some(recipient) = request.keyless {
+            let detail = format!("no key belongs to the recipient {recipient}; check it for typos");
+            return Some(Refusal::new("InvalidRecipient", detail));
+        }
+        if fee < minimum_fee {
+            return Some(Refusal::new("FeeTooLow", format!("the fee is below the chain's minimum of {minimum_fee}")));
+        }
+        if cost > balance {
+            let remedy = if cost == fee { "fund it, or use a sponsor" } else { "fund it" };
+            let detail = format!("the sender's available balance of {balance} does not cover {cost}; {remedy}");
+            return Some(Refusal::new("InsufficientBalance", detail));
+        }
+        if !self.is_sender_known {
+            let detail = "the sender has never held the coin; fund it, or use a sponsor";
+            return Some(Refusal::new("UnknownSender", detail));
+        }
+        None
+    }
+
+    /// Takes the next nonce, and a cost that the balance covers.
+    fn spend(&mut self, cost: u64) {
+        self.nonce = self.nonce.saturating_add(1);
+        self.balance -= cost;
+    }
+}
+
 impl Intake<'_> {
     async fn attempt(&mut self) -> Result<(), Fault> {
         let Shared { store, issuer, .. } = self.shared;
         let ids: Vec<_> = self.calls.iter().map(|call| call.id.clone()).collect();
         let known = store.get(issuer.account, &ids).await?;
-        if self.amend(&known).await? {
+
+        if self.reopen_or_cancel(&known).await? {
             return Ok(());
         }
-        self.attend(&known);
+
+        self.answer_known_calls(&known);
         if self.calls.is_empty() {
             return Ok(());
         }
+
         let drafts = self.draft_group().await?;
+        let records = self.sign_group(drafts).await;
+        self.store_group(records).await
+    }
+
+    /// Returns the records before the first that cannot be signed.
+    async fn sign_group(&mut self, drafts: Vec<Draft>) -> Vec<Record> {
         let signed: Vec<_> = stream::iter(drafts).map(Draft::sign).buffered(SIGNING_MAX).collect().await;
         self.fail_unsigned(signed.iter().filter_map(|signed| signed.as_ref().err()));
+
         // The records after a failure would leave a gap in the nonces.
-        let records: Vec<_> = signed.into_iter().map_while(Result::ok).collect();
-        if store.insert(&records).await? {
+        signed.into_iter().map_while(Result::ok).collect()
+    }
+
+    async fn store_group(&mut self, records: Vec<Record>) -> Result<(), Fault> {
+        if self.shared.store.insert(&records).await? {
             self.group_max = GROUP_MAX.min(self.group_max * 2);
-            self.attend(&records.into_iter().map(|record| (record.id.clone(), record)).collect());
+            let stored = records.into_iter().map(|record| (record.id.clone(), record)).collect();
+            self.answer_known_calls(&stored);
         } else {
+            // Another wallet has taken an ID or a nonce. A smaller group at another time is less likely to conflict.
             self.group_max = records.len().div_ceil(2).max(1);
             let pause = getrandom::u64().unwrap_or(0) % CONFLICT_PAUSE_MAX_MILLISECONDS;
             tokio::time::sleep(Duration::from_millis(pause)).await;
@@ -122,18 +236,34 @@ impl Intake<'_> {
         Ok(())
     }
 
-    fn fail_unsigned<'a>(&mut self, failures: impl IntoIterator<Item = &'a (String, SignerError)>) {
-        for (id, error) in failures {
+    /// Fails all calls after a permanent fault. After a transient one, it fails those that have waited long enough.
+    fn fail_calls(&mut self, fault: &Fault, failing_since: Instant) {
+        let is_permanent = !fault.is_transient();
+        let must_fail = |call: &mut Call| is_permanent || call.made.max(failing_since).elapsed() >= RETRY_TIME;
+
+        for call in self.calls.extract_if(.., must_fail) {
+            let error = match fault {
+                Fault::Node(error) => error.clone().into(),
+                Fault::Store(_) | Fault::Signer(_) => PayError::unknown(&call.id, fault),
+            };
+            call.answer(Err(error));
+        }
+    }
+
+    fn fail_unsigned<'a>(&mut self, failures: impl IntoIterator<Item = &'a SigningFailure>) {
+        for SigningFailure { id, error } in failures {
             for call in self.calls.extract_if(.., |call| call.id == *id) {
-                let _ = call.reply.send(Err(PayError::unknown(id, error)));
+                call.answer(Err(PayError::unknown(id, error)));
             }
         }
     }
 
     /// Opens the parked records, and adds the requested cancellations. Returns true if the records must be read again.
-    async fn amend(&mut self, known: &HashMap<String, Record>) -> Result<bool, Fault> {
+    async fn reopen_or_cancel(&mut self, known: &HashMap<String, Record>) -> Result<bool, Fault> {
         let Shared { store, issuer, chain, .. } = self.shared;
-        let (mut changed, mut failed) = (HashMap::new(), Vec::new());
+        let mut changed = HashMap::new();
+        let mut failures = Vec::new();
+
         for call in &self.calls {
             let Some(record) = known.get(&call.id).filter(|record| record.sender == issuer.sender) else { continue };
             if record.is_parked() {
@@ -145,49 +275,50 @@ impl Intake<'_> {
                         record.add(version);
                         changed.insert(&call.id, record);
                     }
-                    Err(error) => failed.push((record.id, error)),
+                    Err(error) => failures.push(SigningFailure { id: record.id, error }),
                 }
             }
         }
+
         let changed: Vec<_> = changed.into_values().collect();
-        self.fail_unsigned(&failed);
+        self.fail_unsigned(&failures);
         store.update(&changed).await?;
         Ok(!changed.is_empty())
     }
 
-    /// Answers the calls for these stored records, or leaves them to the courier.
-    fn attend(&mut self, stored: &HashMap<String, Record>) {
-        let Shared { issuer, waiters, wake, .. } = self.shared;
+    /// Answers the calls for these stored records, or leaves them to the delivery task. Other calls stay.
+    fn answer_known_calls(&mut self, stored: &HashMap<String, Record>) {
         for call in std::mem::take(&mut self.calls) {
-            let result = match (stored.get(&call.id), &call.wish) {
-                (None, Wish::Wait) if self.calls.iter().all(|earlier| earlier.id != call.id) => {
-                    Err(PayError::unknown(&call.id, waiters::NOT_STORED))
+            match stored.get(&call.id) {
+                Some(record) => self.answer_known_call(call, record),
+                None if self.waits_for_nothing(&call) => {
+                    let error = PayError::unknown(&call.id, waiters::NOT_STORED);
+                    call.answer(Err(error));
                 }
-                (Some(record), Wish::Execute(request)) if !record.matches(request.action(), request.capacity) => {
-                    Err(PayError::IdInUse(call.id))
-                }
-                (Some(record), _) if record.sender != issuer.sender && record.body.outcome.is_none() => {
-                    let sender = record.sender.to_bech32m();
-                    Err(PayError::unknown(
-                        &call.id,
-                        format_args!("its sender is {sender}; use the same sponsor as before"),
-                    ))
-                }
-                (Some(record), _) if !call.must_cancel(record) => {
-                    let Some(result) = waiters::result(record) else {
-                        let stated = if let Wish::Execute(request) = call.wish { Some(request) } else { None };
-                        waiters.add(record, call.reply, stated);
-                        wake.notify_one();
-                        continue;
-                    };
-                    result
-                }
-                _ => {
-                    self.calls.push(call);
-                    continue;
-                }
-            };
-            let _ = call.reply.send(result);
+                None => self.calls.push(call),
+            }
+        }
+    }
+
+    /// True if the call only waits, and no earlier call will store its ID.
+    fn waits_for_nothing(&self, call: &Call) -> bool {
+        matches!(call.kind, CallKind::Wait) && self.calls.iter().all(|earlier| earlier.id != call.id)
+    }
+
+    fn answer_known_call(&mut self, call: Call, record: &Record) {
+        let Shared { issuer, waiters, wake, .. } = self.shared;
+
+        if let Some(error) = call.conflict(record, issuer.sender) {
+            call.answer(Err(error));
+        } else if call.must_cancel(record) {
+            // The next attempt adds the cancellation.
+            self.calls.push(call);
+        } else if let Some(result) = waiters::result(record) {
+            call.answer(result);
+        } else {
+            let stated = if let CallKind::Execute(request) = call.kind { Some(request) } else { None };
+            waiters.add(record, call.reply, stated);
+            wake.notify_one();
         }
     }
 
@@ -196,12 +327,16 @@ impl Intake<'_> {
         let Shared { store, issuer, chain, .. } = self.shared;
         let mut seen = HashSet::new();
         let group: Vec<_> = self.calls.iter().filter(|call| seen.insert(&call.id)).take(self.group_max).collect();
-        let (mut snapshot, mut may_refresh) = (chain.snapshot(), true);
+
+        let mut snapshot = chain.snapshot();
+        let mut is_first_pass = true;
         loop {
-            let is_current = |taken: Instant| group.iter().all(|call| call.made <= taken);
             let position = store.position(issuer.sender, snapshot.account.nonce).await?;
+
             let is_recent = position.has_open && snapshot.taken.elapsed() < ACCOUNT_AGE_MAX;
-            if std::mem::take(&mut may_refresh) && !is_current(snapshot.taken) && !is_recent {
+            let must_refresh = is_first_pass && !is_recent && !were_made_by(&group, snapshot.taken);
+            is_first_pass = false;
+            if must_refresh {
                 snapshot = match chain.refresh(RULES_AGE_MAX).await {
                     // While payments are open, an outage only delays new ones.
                     Err(error) if error.is_transient() && position.has_open => snapshot,
@@ -209,84 +344,102 @@ impl Intake<'_> {
                 };
                 continue;
             }
-            let is_unused = (snapshot.account.balance, snapshot.account.nonce) == (0, 0);
+
             let mut budget = Budget {
                 snapshot,
                 nonce: position.next_nonce.max(snapshot.next_nonce()),
                 balance: snapshot.account.balance.saturating_sub(position.cost),
-                is_sender_known: !is_unused
-                    || keys(&issuer.sender_signers) != [issuer.sender]
-                    || chain.is_owner().await?,
+                is_sender_known: self.is_sender_known(&snapshot).await?,
             };
             let drafts: Vec<_> = group.iter().map(|call| self.draft(call, &mut budget)).collect();
+
             // A refusal is final, so it must not rest on what was read before its call.
-            if is_current(snapshot.taken.min(snapshot.rules.taken)) || drafts.iter().all(|draft| draft.0.is_open) {
+            let has_refusal = drafts.iter().any(|draft| !draft.record.is_open);
+            let oldest_read = snapshot.taken.min(snapshot.rules.taken);
+            if !has_refusal || were_made_by(&group, oldest_read) {
                 return Ok(drafts);
             }
             snapshot = chain.refresh(Duration::ZERO).await?;
         }
     }
 
-    fn draft(&self, call: &Call, budget: &mut Budget) -> Draft {
-        let mut record = self.shared.issuer.record(&call.id);
-        let unsigned = match &call.wish {
-            Wish::Execute(request) => self.admit(request, &mut record, budget),
-            Wish::Wait | Wish::Cancel => Err((CANCELED, "the ID was canceled before any payment had it".to_owned())),
-        };
-        let unsigned = unsigned.map_err(|(reason, detail)| record.refuse(reason, detail)).ok();
-        Draft(record, unsigned)
+    /// True if the sender has held the coin, has changed its keys or owns a validator.
+    async fn is_sender_known(&self, snapshot: &Snapshot) -> Result<bool, ClientError> {
+        let Shared { issuer, chain, .. } = self.shared;
+        let is_used = snapshot.account.balance > 0 || snapshot.account.nonce > 0;
+        if is_used || keys(&issuer.sender_signers) != [issuer.sender] {
+            return Ok(true);
+        }
+        chain.is_owner().await
     }
 
-    /// Opens the record, or returns the reason and the description of its refusal.
-    fn admit(
-        &self,
-        request: &Request,
-        record: &mut Record,
-        budget: &mut Budget,
-    ) -> Result<(UnsignedTransaction, Vec<Signer>), (&'static str, String)> {
-        let (issuer, snapshot) = (&self.shared.issuer, budget.snapshot);
-        let action =
-            sponsored(request.action(), issuer.account, issuer.sender).map_err(|why| ("NotSigned", why.to_owned()))?;
+    fn draft(&self, call: &Call, budget: &mut Budget) -> Draft {
+        let mut record = self.shared.issuer.record(&call.id);
+        let admission = match &call.kind {
+            CallKind::Execute(request) => self.admit(request, &mut record, budget),
+            CallKind::Wait | CallKind::Cancel => {
+                Err(Refusal::new(CANCELED, "the ID was canceled before any payment had it"))
+            }
+        };
+
+        match admission {
+            Ok(job) => Draft { record, to_sign: Some(job) },
+            Err(refusal) => {
+                record.refuse(refusal.reason, refusal.detail);
+                Draft { record, to_sign: None }
+            }
+        }
+    }
+
+    /// Opens the record with the budget's next nonce, unless the request is refused.
+    fn admit(&self, request: &Request, record: &mut Record, budget: &mut Budget) -> Result<SigningJob, Refusal> {
+        let issuer = &self.shared.issuer;
+        let snapshot = budget.snapshot;
+        let action = sponsored(request.action(), issuer.account, issuer.sender).map_err(Refusal::not_signed)?;
+        let signers = issuer.signers_with(&request.co_signers);
+
         // Owners pay no minimum fee, and may have no balance. Other senders get `FeeTooLow`, and sign again.
         let may_be_exempt = matches!(action, AnyAction::Operation(_) | AnyAction::Ballot(_));
-        let minimum = if may_be_exempt { 0 } else { snapshot.rules.minimum_fee };
-        let (fee, signers) = (request.fee.unwrap_or(minimum), issuer.signers_with(&request.co_signers));
-        let prepare = |terms| {
-            let unsigned = issuer.prepare(&action, &signers, &snapshot, terms);
-            unsigned
-                .and_then(|unsigned| Ok(unsigned.with_capacity(request.capacity)?))
-                .map_err(|error| ("NotSigned", error.to_string()))
-        };
-        let (cost, balance) = (debit(&action, issuer.sender).saturating_add(fee), budget.balance);
-        let refusal = if let Some(recipient) = request.keyless {
-            ("InvalidRecipient", format!("no key belongs to the recipient {recipient}; check it for typos"))
-        } else if fee < minimum {
-            ("FeeTooLow", format!("the fee is below the chain's minimum of {minimum}"))
-        } else if cost > balance {
-            let remedy = if cost == fee { "fund it, or use a sponsor" } else { "fund it" };
-            (
-                "InsufficientBalance",
-                format!("the sender's available balance of {balance} does not cover {cost}; {remedy}"),
-            )
-        } else if !budget.is_sender_known {
-            ("UnknownSender", "the sender has never held the coin; fund it, or use a sponsor".to_owned())
-        } else {
-            let unsigned = prepare((budget.nonce, fee, issuer.expiry_height(&snapshot)))?;
-            (record.nonce, record.is_open, record.cost) = (Some(budget.nonce), true, cost);
-            record.body.fixed_fee = request.fee.is_some();
-            (budget.nonce, budget.balance) = (budget.nonce.saturating_add(1), balance - cost);
-            return Ok((unsigned, signers));
-        };
-        let unsigned = prepare((0, fee, 1))?.assemble(|_| Some([0; 64]));
-        record.body.versions.extend(unsigned.map(|transaction| Version { transaction, cancels: None }));
-        Err(refusal)
+        let minimum_fee = if may_be_exempt { 0 } else { snapshot.rules.minimum_fee };
+        let fee = request.fee.unwrap_or(minimum_fee);
+        let cost = debit(&action, issuer.sender).saturating_add(fee);
+
+        if let Some(refusal) = budget.refusal(request, &Price { fee, minimum_fee, cost }) {
+            // An unsigned version states the request, so that another request with this ID can be told apart.
+            let terms = Terms { chain: snapshot.rules.chain, nonce: 0, fee, expiry_height: 1 };
+            let unsigned = self.prepare(request, &action, &signers, &snapshot, terms)?;
+            let placeholder = unsigned.assemble(|_| Some(NO_SIGNATURE));
+            record.body.versions.extend(placeholder.map(|transaction| Version { transaction, cancels: None }));
+            return Err(refusal);
+        }
+
+        let terms = issuer.terms(&snapshot, budget.nonce, fee);
+        let unsigned = self.prepare(request, &action, &signers, &snapshot, terms)?;
+
+        record.nonce = Some(budget.nonce);
+        record.is_open = true;
+        record.cost = cost;
+        record.body.fixed_fee = request.fee.is_some();
+        budget.spend(cost);
+        Ok(SigningJob { unsigned, signers })
+    }
+
+    fn prepare(
+        &self,
+        request: &Request,
+        action: &AnyAction<'_>,
+        signers: &[Signer],
+        snapshot: &Snapshot,
+        terms: Terms,
+    ) -> Result<UnsignedTransaction, Refusal> {
+        let unsigned = self.shared.issuer.prepare(action, signers, snapshot, terms).map_err(Refusal::not_signed)?;
+        unsigned.with_capacity(request.capacity).map_err(Refusal::not_signed)
     }
 }
 
-impl Call {
-    fn must_cancel(&self, record: &Record) -> bool {
-        matches!(self.wish, Wish::Cancel) && record.is_open && record.cancels().is_none()
-    }
+/// True if no call was made after this time.
+fn were_made_by(calls: &[&Call], time: Instant) -> bool {
+    calls.iter().all(|call| call.made <= time)
 }
 
 /// The amount of a single coin payment to another account. Among several actions, one may fund another.

@@ -53,36 +53,45 @@ impl Issuer {
         if let Some(request) = stated {
             return Some(Authority { signers: self.signers_with(&request.co_signers), fee: request.fee });
         }
+
         let version = record.body.versions.iter().rfind(|version| version.cancels.is_none())?;
-        let (signed, mut signers) = (AnyTransaction::decode_any(&version.transaction).ok()?, self.signers_with(&[]));
+        let signed = AnyTransaction::decode_any(&version.transaction).ok()?;
         let fee = record.body.fixed_fee.then_some(signed.terms.fee);
-        let actions = if let AnyAction::Atomic { actions, .. } = &signed.action { &actions[..] } else { &[] };
-        if !self.is_store_shared && actions.iter().all(|action| [self.account, self.sender].contains(&action.party)) {
+        let mut signers = self.signers_with(&[]);
+        if !self.is_store_shared && !self.has_other_parties(&signed.action) {
             return Some(Authority { signers, fee });
         }
+
         // Otherwise, a key only repeats its own signature.
         signers.retain(|signer| signed.signers().contains(&signer.address()));
-        let is_same = rules.cover(&signed)
-            && (signed.sender, Some(signed.terms.nonce)) == (record.sender, record.nonce)
-            && record.matches(with_party(signed.action.clone(), signed.sender), signed.capacity);
-        (is_same && keys(&signers) == signed.signers() && signed.has_valid_signatures())
-            .then_some(Authority { signers, fee })
+        let is_repetition = is_version_of(&signed, record, rules)
+            && keys(&signers) == signed.signers()
+            && signed.has_valid_signatures();
+        is_repetition.then_some(Authority { signers, fee })
     }
 
-    /// Encodes a transaction with this nonce, fee and expiry height.
+    fn has_other_parties(&self, action: &AnyAction<'_>) -> bool {
+        let AnyAction::Atomic { actions, .. } = action else { return false };
+        actions.iter().any(|action| action.party != self.account && action.party != self.sender)
+    }
+
+    /// Encodes a transaction of the sender for these signers.
     pub(super) fn prepare(
         &self,
         action: &AnyAction<'_>,
         signers: &[Signer],
         snapshot: &Snapshot,
-        (nonce, fee, expiry_height): (u64, u64, u64),
+        terms: Terms,
     ) -> Result<UnsignedTransaction, SignerError> {
-        let terms = Terms { chain: snapshot.rules.chain, nonce, fee, expiry_height };
-        SigningContext { terms, genesis_hash: snapshot.rules.genesis_hash }.prepare(self.sender, &keys(signers), action)
+        let context = SigningContext { terms, genesis_hash: snapshot.rules.genesis_hash };
+        context.prepare(self.sender, &keys(signers), action)
     }
 
-    pub(super) fn expiry_height(&self, snapshot: &Snapshot) -> u64 {
-        snapshot.account.height.saturating_add(random_expiry(self.expiry_blocks).unwrap_or(self.expiry_blocks))
+    /// Returns terms with this nonce and fee, and a new random expiry height.
+    pub(super) fn terms(&self, snapshot: &Snapshot, nonce: u64, fee: u64) -> Terms {
+        let expiry_blocks = random_expiry(self.expiry_blocks).unwrap_or(self.expiry_blocks);
+        let expiry_height = snapshot.account.height.saturating_add(expiry_blocks);
+        Terms { chain: snapshot.rules.chain, nonce, fee, expiry_height }
     }
 
     /// Signs the record's request again, with this nonce. See [`Self::authority`].
@@ -93,13 +102,12 @@ impl Issuer {
         stated: Option<&Request>,
         snapshot: &Snapshot,
     ) -> Result<Version, SignerError> {
-        let lacking = || SignerError::Failed("the wallet lacks the payment's keys; repeat the request".into());
-        let (requested, Authority { signers, fee }) =
-            record.requested().zip(self.authority(record, stated, &snapshot.rules)).ok_or_else(lacking)?;
-        let fee = fee.unwrap_or(snapshot.rules.minimum_fee);
-        let unsigned =
-            self.prepare(&requested.action, &signers, snapshot, (nonce, fee, self.expiry_height(snapshot)))?;
-        sign(&signers, &unsigned.with_capacity(requested.capacity)?, None).await
+        let requested = record.requested().ok_or_else(missing_keys)?;
+        let Authority { signers, fee } = self.authority(record, stated, &snapshot.rules).ok_or_else(missing_keys)?;
+
+        let terms = self.terms(snapshot, nonce, fee.unwrap_or(snapshot.rules.minimum_fee));
+        let unsigned = self.prepare(&requested.action, &signers, snapshot, terms)?.with_capacity(requested.capacity)?;
+        sign(&signers, &unsigned, None).await
     }
 
     /// Signs a cancellation of the record.
@@ -110,10 +118,22 @@ impl Issuer {
         snapshot: &Snapshot,
     ) -> Result<Version, SignerError> {
         let action = AnyAction::Transfer { recipient: self.sender, amount: 0, memo: &[] };
-        let terms = (record.nonce.unwrap_or(0), snapshot.rules.minimum_fee, self.expiry_height(snapshot));
+        let terms = self.terms(snapshot, record.nonce.unwrap_or(0), snapshot.rules.minimum_fee);
         let unsigned = self.prepare(&action, &self.sender_signers, snapshot, terms)?;
         sign(&self.sender_signers, &unsigned, Some(reason.to_owned())).await
     }
+}
+
+/// True if the transaction has the record's chain, sender, nonce and request.
+fn is_version_of(signed: &AnyTransaction<'_>, record: &Record, rules: &Rules) -> bool {
+    rules.cover(signed)
+        && signed.sender == record.sender
+        && Some(signed.terms.nonce) == record.nonce
+        && record.matches(with_party(signed.action.clone(), signed.sender), signed.capacity)
+}
+
+fn missing_keys() -> SignerError {
+    SignerError::Failed("the wallet lacks the payment's keys; repeat the request".into())
 }
 
 pub(super) async fn sign(
@@ -122,5 +142,6 @@ pub(super) async fn sign(
     cancels: Option<String>,
 ) -> Result<Version, SignerError> {
     let signed = tokio::time::timeout(SIGNING_TIMEOUT, Signer::sign_all(signers, unsigned)).await;
-    Ok(Version { transaction: signed.map_err(|late| SignerError::Failed(late.into()))??, cancels })
+    let transaction = signed.map_err(|late| SignerError::Failed(late.into()))??;
+    Ok(Version { transaction, cancels })
 }

@@ -6,6 +6,9 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+/// An editor may have put this at the start of the file.
+const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+
 /// One signed version of a payment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JournalEntry {
@@ -48,6 +51,8 @@ impl FileJournal {
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
             return Err(io::Error::other(format!("another wallet is using {}; stop it first", path.display())));
         }
+
+        // The name of a new file must survive a power loss too.
         if cfg!(unix) {
             File::open(path.parent().unwrap_or(&path))?.sync_all()?;
         }
@@ -63,6 +68,20 @@ pub(super) fn shared_journal() -> io::Error {
     io::Error::other("another wallet writes to it; replicas need a SQLite or PostgreSQL store")
 }
 
+fn parse_lines(text: &[u8]) -> io::Result<Vec<JournalEntry>> {
+    let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text);
+
+    let mut entries = Vec::new();
+    for (line, number) in text.split(|&byte| byte == b'\n').zip(1..) {
+        if line.trim_ascii().is_empty() {
+            continue;
+        }
+        let damaged = |error| io::Error::other(format!("line {number} is damaged ({error}); restore the file"));
+        entries.push(serde_json::from_slice(line).map_err(damaged)?);
+    }
+    Ok(entries)
+}
+
 impl Journal for FileJournal {
     fn is_exclusive(&self) -> bool {
         true
@@ -72,14 +91,11 @@ impl Journal for FileJournal {
         let mut bytes = Vec::new();
         self.file.rewind()?;
         self.file.read_to_end(&mut bytes)?;
+
         let bytes_of_lines = bytes.iter().rposition(|&byte| byte == b'\n').map_or(0, |last| last + 1);
         let (lines, tail) = bytes.split_at(bytes_of_lines);
-        let mut entries = Vec::new();
-        let lines = lines.strip_prefix(b"\xef\xbb\xbf").unwrap_or(lines).split(|&byte| byte == b'\n');
-        for (line, number) in lines.zip(1..).filter(|(line, _)| !line.trim_ascii().is_empty()) {
-            let damaged = |error| io::Error::other(format!("line {number} is damaged ({error}); restore the file"));
-            entries.push(serde_json::from_slice(line).map_err(damaged)?);
-        }
+        let mut entries = parse_lines(lines)?;
+
         if let Ok(entry) = serde_json::from_slice(tail) {
             // An editor may have removed the last newline.
             entries.push(entry);
@@ -92,8 +108,10 @@ impl Journal for FileJournal {
                 self.file.set_len(self.size)?;
             }
         }
+
         // The process that wrote the entries may have died before it synced them.
-        self.file.sync_data().map(|()| entries)
+        self.file.sync_data()?;
+        Ok(entries)
     }
 
     fn append(&mut self, entries: &[JournalEntry]) -> io::Result<()> {
@@ -102,6 +120,7 @@ impl Journal for FileJournal {
             serde_json::to_writer(&mut lines, entry)?;
             lines.push(b'\n');
         }
+
         self.check_size()?;
         self.file.write_all(&lines)?;
         self.size += lines.len() as u64;

@@ -1,11 +1,11 @@
 //! Transactions that are applied exactly once. `docs/development/wallet.md` specifies the behavior of all SDKs.
 //!
-//! Two tasks do the work: [`intake`] signs and stores new requests, and [`courier`] delivers what the store holds.
+//! Two tasks do the work: [`intake`] signs and stores new requests, and [`delivery`] delivers what the store holds.
 //! Callers only wait for them, so dropping a call never leaves a nonce half used.
 
 mod builder;
 mod chain;
-mod courier;
+mod delivery;
 mod intake;
 mod issuer;
 mod journal;
@@ -32,7 +32,7 @@ pub use store::{Store, StoreError};
 use crate::atomic::payment_action;
 use crate::client::{Client, Receipt};
 use crate::signer::Signer;
-use intake::{Call, Wish};
+use intake::{Call, CallKind};
 
 /// The most payments that are signed, or sent, together.
 const GROUP_MAX: usize = 1_000;
@@ -54,7 +54,7 @@ struct Shared {
     store: Store,
     policy: Policy,
     waiters: waiters::Waiters,
-    /// Tells the courier that a call waits.
+    /// Tells the delivery task that a call waits.
     wake: Notify,
 }
 
@@ -79,9 +79,12 @@ impl Wallet {
     }
 
     fn start(shared: Shared) -> Self {
-        let (shared, (calls, received), mut tasks) = (Arc::new(shared), mpsc::unbounded_channel(), JoinSet::new());
+        let shared = Arc::new(shared);
+        let (calls, received) = mpsc::unbounded_channel();
+
+        let mut tasks = JoinSet::new();
         tasks.spawn(intake::run(shared.clone(), received));
-        tasks.spawn(courier::run(shared.clone()));
+        tasks.spawn(delivery::run(shared.clone()));
         Self { shared, calls, tasks: Arc::new(Mutex::new(tasks)) }
     }
 
@@ -89,7 +92,9 @@ impl Wallet {
     pub async fn pay(&self, payment: Payment) -> Result<Receipt, PayError> {
         let Payment { to, asset, amount, memo, fee, id, timeout } = payment;
         let mut request = Request::from(payment_action(self.shared.issuer.account, asset, to, amount, &memo));
-        (request.fee, request.id, request.timeout) = (fee, id, timeout);
+        request.fee = fee;
+        request.id = id;
+        request.timeout = timeout;
         request.keyless = Some(to).filter(|to| !to.is_public_key());
         self.execute(request).await
     }
@@ -97,18 +102,18 @@ impl Wallet {
     /// Like [`Self::pay`], for any actions.
     pub async fn execute(&self, request: Request) -> Result<Receipt, PayError> {
         let id = request.id.clone().map_or_else(random_id, Ok)?;
-        self.call(&id, request.timeout, Wish::Execute(request)).await
+        self.call(&id, request.timeout, CallKind::Execute(request)).await
     }
 
     /// Waits for the outcome of an earlier request.
     pub async fn wait(&self, id: &str, timeout: Option<Duration>) -> Result<Receipt, PayError> {
-        self.call(id, timeout, Wish::Wait).await
+        self.call(id, timeout, CallKind::Wait).await
     }
 
     /// Tries to stop a payment, and returns its final status, which is `Applied` if it was too late. An unused ID can
     /// never be paid afterward.
     pub async fn cancel(&self, id: &str, timeout: Option<Duration>) -> Result<PaymentStatus, PayError> {
-        match self.call(id, timeout, Wish::Cancel).await {
+        match self.call(id, timeout, CallKind::Cancel).await {
             Ok(_) | Err(PayError::NotApplied { .. }) => {
                 self.status(id).await?.ok_or_else(|| PayError::unknown(id, waiters::NOT_STORED))
             }
@@ -133,17 +138,23 @@ impl Wallet {
         self.shared.store.close_journal().await;
     }
 
-    async fn call(&self, id: &str, timeout: Option<Duration>, wish: Wish) -> Result<Receipt, PayError> {
+    async fn call(&self, id: &str, timeout: Option<Duration>, kind: CallKind) -> Result<Receipt, PayError> {
         self.shared.store.check_id(id)?;
+
         let (reply, outcome) = oneshot::channel();
         // A closed wallet drops the reply.
-        let _ = self.calls.send(Call { id: id.to_owned(), wish, reply, made: Instant::now() });
+        let _ = self.calls.send(Call { id: id.to_owned(), kind, reply, made: Instant::now() });
+
         match tokio::time::timeout(timeout.unwrap_or(Duration::MAX), outcome).await {
             Ok(outcome) => outcome.unwrap_or_else(|_| Err(PayError::unknown(id, "the wallet is closed"))),
-            Err(_) => Err(match self.shared.waiters.blocker() {
-                Some(blocker) => PayError::unknown(id, format_args!("the timeout expired after {blocker}")),
-                None => PayError::unknown(id, "the timeout expired"),
-            }),
+            Err(_) => Err(self.timeout_error(id)),
+        }
+    }
+
+    fn timeout_error(&self, id: &str) -> PayError {
+        match self.shared.waiters.blocker() {
+            Some(blocker) => PayError::unknown(id, format_args!("the timeout expired after {blocker}")),
+            None => PayError::unknown(id, "the timeout expired"),
         }
     }
 }

@@ -9,6 +9,9 @@ use super::request::with_party;
 use super::{PaymentState, PaymentStatus};
 use crate::client::Receipt;
 
+/// Takes the place of a signature in a transaction that only states a request, and can never be applied.
+pub(super) const NO_SIGNATURE: [u8; 64] = [0; 64];
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Record {
     pub(super) id: String,
@@ -104,6 +107,7 @@ impl Record {
         self.body.versions.get(outcome.place.as_ref()?.version)
     }
 
+    /// True if the delivery has stopped without an outcome. A call for the ID opens the record again.
     pub(super) fn is_parked(&self) -> bool {
         !self.is_open && self.body.outcome.is_none()
     }
@@ -133,37 +137,44 @@ impl Record {
         if let Some(reason) = self.body.versions[version].cancels.clone() {
             return self.refuse(&reason, format!("the payment was canceled at height {height}"));
         }
-        self.end(Outcome {
-            place: Some(Place { version, height: height.to_string(), index, failed_action }),
-            reason: receipt.failure.clone(),
-            detail: receipt
-                .failure
-                .as_ref()
-                .map(|_| format!("transaction {id} failed at height {height}"))
-                .unwrap_or_default(),
-        });
+
+        let place = Place { version, height: height.to_string(), index, failed_action };
+        let reason = receipt.failure.clone();
+        let detail =
+            if reason.is_some() { format!("transaction {id} failed at height {height}") } else { String::new() };
+        self.end(Outcome { place: Some(place), reason, detail });
     }
 
     fn end(&mut self, outcome: Outcome) {
         if outcome.reason.is_some() {
             self.cost = 0;
         }
-        (self.is_open, self.body.outcome) = (false, Some(outcome));
+        self.is_open = false;
+        self.body.outcome = Some(outcome);
     }
 
     pub(super) fn state(&self) -> PaymentState {
         let Outcome { place, reason, detail } = self.body.outcome.clone().unwrap_or_default();
-        let receipt = place.and_then(|Place { version, height, index, failed_action }| {
-            let transaction = self.body.versions.get(version)?.transaction.clone();
-            let (id, height) = (TransactionId::of(&transaction), height.parse().ok()?);
-            Some(Receipt { id, height, index, failure: reason.clone(), failed_action, transaction })
-        });
+        let receipt = place.and_then(|place| self.receipt(&place, reason.as_deref()));
+
         match (reason, receipt) {
             (Some(reason), receipt) => PaymentState::NotApplied { reason, detail, receipt },
             (None, Some(receipt)) => PaymentState::Applied(receipt),
             (None, None) if self.is_open => PaymentState::Open(None),
             (None, None) => PaymentState::Unknown,
         }
+    }
+
+    fn receipt(&self, place: &Place, failure: Option<&str>) -> Option<Receipt> {
+        let transaction = self.body.versions.get(place.version)?.transaction.clone();
+        Some(Receipt {
+            id: TransactionId::of(&transaction),
+            height: place.height.parse().ok()?,
+            index: place.index,
+            failure: failure.map(str::to_owned),
+            failed_action: place.failed_action,
+            transaction,
+        })
     }
 
     pub(super) fn status(&self) -> PaymentStatus {

@@ -74,7 +74,8 @@ impl Request {
 
 impl From<AnyAction<'_>> for Request {
     fn from(action: AnyAction<'_>) -> Self {
-        let (memo, keyless) = (action.memo().to_vec(), keyless_recipient(&action));
+        let memo = action.memo().to_vec();
+        let keyless = keyless_recipient(&action);
         Self {
             action: with_memo(action, &[]),
             capacity: None,

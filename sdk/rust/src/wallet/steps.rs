@@ -5,13 +5,15 @@ use std::time::Duration;
 use bizra_ledger::RECEIPT_BLOCKS;
 use bizra_ledger::retry::{Response, Situation, Step, decide};
 use bizra_transaction::{KeyList, TransactionId};
+use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::sync::OnceCell;
 
 use super::chain::Snapshot;
 use super::issuer::keys;
 use super::record::Record;
-use super::{Blocker, SIGNING_MAX, Shared, StoreError};
+use super::{Blocker, Request, SIGNING_MAX, Shared, StoreError};
+use crate::client::Client;
 use crate::delivery::{Agreement, Outcome, RESEND_INTERVAL, response};
 use crate::error::ClientError;
 use crate::signer::SignerError;
@@ -44,8 +46,27 @@ pub(super) struct Round {
     pub(super) has_progress: bool,
     /// The response for the first payment that has not.
     pub(super) blocker: Option<Blocker>,
+    /// True if a payment cannot continue until a person removes the cause.
     pub(super) needs_user: bool,
+    /// True if the node has no transaction for a nonce before the first payment's.
     pub(super) has_gap: bool,
+}
+
+/// The records that a round must store, grouped by the work that they need first.
+#[derive(Default)]
+struct Changes {
+    /// Closed, and ready to be stored.
+    ended: Vec<Record>,
+    /// Another transaction has used their nonces.
+    superseded: Vec<Record>,
+    to_sign: Vec<NewVersion>,
+}
+
+/// A record that needs another version.
+struct NewVersion {
+    record: Record,
+    /// The reason, if the version is a cancellation.
+    cancels: Option<String>,
 }
 
 /// A record, and the node's responses to its newest versions.
@@ -55,22 +76,39 @@ struct Attempt {
 }
 
 impl Attempt {
-    fn unsent(&self) -> usize {
+    fn unsent_versions(&self) -> usize {
         self.record.body.versions.len() - self.outcomes.len()
     }
 
     fn decide(&self, situation: Situation) -> Step {
-        let mut responses = vec![Response::Unsent; self.unsent()];
+        let mut responses = vec![Response::Unsent; self.unsent_versions()];
         responses.extend(self.outcomes.iter().map(Option::as_ref).map(response));
         decide(&responses, situation)
     }
 
-    fn newest(&self) -> Option<&Outcome> {
+    /// True before the first submission, and if the node must be asked about the older versions.
+    fn needs_submission(&self) -> bool {
+        self.outcomes.is_empty() || self.decide(Situation::default()) == Step::AskAll
+    }
+
+    fn newest_outcome(&self) -> Option<&Outcome> {
         self.outcomes.last()?.as_ref()
     }
 
+    fn newest_response(&self) -> Response {
+        response(self.newest_outcome())
+    }
+
+    /// A finished record keeps its outcome when it is replayed, so a different result can only be logged.
+    fn log_failed_replay(&self, step: Step) {
+        let has_failed = self.newest_response() == Response::Failed || step == Step::Superseded;
+        if has_failed && self.record.applied().is_some() {
+            tracing::error!(id = self.record.id, "an applied payment is not applied on the restored chain");
+        }
+    }
+
     fn blocker(&self) -> Blocker {
-        let (reason, detail) = match self.newest() {
+        let (reason, detail) = match self.newest_outcome() {
             Some(Outcome::Rejected(admission)) => (&*admission.rejection, &*admission.message),
             _ => ("Pending", "the transaction is admitted but not known to be final"),
         };
@@ -86,85 +124,74 @@ impl Attempt {
 /// Delivers stored records, which are in nonce order, and stores the changes.
 pub(super) async fn deliver(shared: &Shared, records: Vec<Record>) -> Result<Round, Fault> {
     let steps = Steps { shared, snapshot: OnceCell::new(), keys: OnceCell::new() };
-    let (mut round, mut is_first) = (Round::default(), true);
-    let (mut ended, mut superseded, mut to_sign) = (Vec::new(), Vec::new(), Vec::new());
+    let mut round = Round::default();
+    let mut changes = Changes::default();
+    let mut is_next_nonce = true;
+
     for attempt in submit(shared, records).await? {
-        let (step, newest) = (steps.decide(&attempt, is_first).await?, response(attempt.newest()));
-        let has_ended = matches!(step, Step::Finalized(_) | Step::Superseded | Step::Unknown);
-        if !has_ended && is_first {
+        let step = steps.decide(&attempt, is_next_nonce).await?;
+
+        if ends_payment(step) {
+            round.has_progress = true;
+        } else if is_next_nonce {
+            // Every later payment waits for this one, so callers are told its reason.
             round.blocker = Some(attempt.blocker());
         }
-        round.has_progress |= has_ended;
-        is_first &= newest.is_past();
-        match step {
-            Step::Renew if steps.confirms(&attempt).await? => to_sign.push((attempt.record.cancels(), attempt.record)),
-            Step::Resend | Step::AskAll | Step::Renew => {}
-            Step::Cancel if attempt.record.is_open && !shared.policy.keeps_refused => {
-                to_sign.push((Some(attempt.blocker().reason), attempt.record));
-            }
-            Step::Cancel | Step::Blocked => round.needs_user = true,
-            Step::FillGap => {
-                let nonce = steps.snapshot().await?.next_nonce();
-                let detail = format!(
-                    "no transaction has this nonce; if that lasts, use it with `bizra-node tx send --nonce {nonce}`"
-                );
-                (round.has_gap, round.blocker) =
-                    (true, Some(Blocker { nonce: Some(nonce), id: None, detail, ..attempt.blocker() }));
-            }
-            Step::Finalized(_) | Step::Superseded | Step::Unknown if !attempt.record.is_open => {
-                if (newest == Response::Failed || step == Step::Superseded) && attempt.record.applied().is_some() {
-                    tracing::error!(id = attempt.record.id, "an applied payment is not applied on the restored chain");
-                }
-            }
-            Step::Unknown => ended.push(Record { is_open: false, ..attempt.record }),
-            Step::Superseded => superseded.push(attempt.record),
-            Step::Finalized(version) => {
-                if let Some(Outcome::Finalized(receipt)) = &attempt.outcomes[version - attempt.unsent()] {
-                    let mut record = attempt.record;
-                    shared.chain.note_height(receipt.height);
-                    record.finalize(version, receipt);
-                    ended.push(record);
-                }
-            }
+
+        if !attempt.newest_response().is_past() {
+            is_next_nonce = false;
         }
+
+        steps.take(step, attempt, &mut round, &mut changes).await?;
     }
-    // Outcomes are stored first, so that they do not depend on the signer.
-    shared.store.update(&ended).await?;
-    for record in superseded {
-        shared.store.update(&[steps.supersede(record).await?]).await?;
-    }
-    let signing: Vec<_> = to_sign.into_iter().map(|(cancels, record)| steps.add_version(record, cancels)).collect();
-    let signed: Vec<_> = stream::iter(signing).buffered(SIGNING_MAX).try_collect().await?;
-    shared.store.update(&signed).await?;
+
+    steps.store(changes).await?;
     Ok(round)
+}
+
+fn ends_payment(step: Step) -> bool {
+    matches!(step, Step::Finalized(_) | Step::Superseded | Step::Unknown)
 }
 
 /// Submits the newest versions, and then all versions of the records that need it.
 async fn submit(shared: &Shared, records: Vec<Record>) -> Result<Vec<Attempt>, ClientError> {
-    let client = &shared.chain.client;
+    const NEWEST_VERSION: usize = 1;
+    const ALL_VERSIONS: usize = usize::MAX;
+
     let mut attempts: Vec<_> = records.into_iter().map(|record| Attempt { record, outcomes: Vec::new() }).collect();
-    for versions_max in [1, usize::MAX] {
-        let is_due = |attempt: &&mut Attempt| {
-            attempt.outcomes.is_empty() || attempt.decide(Situation::default()) == Step::AskAll
-        };
-        let (due, mut transactions): (Vec<_>, _) = (attempts.iter_mut().filter(is_due).collect(), Vec::new());
-        for all in due.iter().map(|attempt| attempt.record.transactions()) {
-            transactions.extend_from_slice(&all[all.len().saturating_sub(versions_max)..]);
+    for versions_max in [NEWEST_VERSION, ALL_VERSIONS] {
+        let due: Vec<_> = attempts.iter_mut().filter(|attempt| attempt.needs_submission()).collect();
+
+        let mut transactions = Vec::new();
+        for attempt in &due {
+            let versions = attempt.record.transactions();
+            let skipped = versions.len().saturating_sub(versions_max);
+            transactions.extend_from_slice(&versions[skipped..]);
         }
         if transactions.is_empty() {
             break;
         }
-        let turn = client.route.turn();
-        let outcomes = client.execute_all(&transactions, RESEND_INTERVAL).await?;
-        if matches!(outcomes.first(), Some(Some(Outcome::Rejected(first))) if first.rejection == "Unavailable") {
-            client.route.leave(turn);
-        }
-        let mut outcomes = outcomes.into_iter();
+
+        let mut outcomes = execute(&shared.chain.client, &transactions).await?.into_iter();
         for attempt in due {
-            attempt.outcomes = outcomes.by_ref().take(attempt.record.body.versions.len().min(versions_max)).collect();
+            let sent = attempt.record.body.versions.len().min(versions_max);
+            attempt.outcomes = outcomes.by_ref().take(sent).collect();
         }
     }
     Ok(attempts)
+}
+
+/// Returns the outcome of each transaction. If the node is unavailable, the next request goes to the next address.
+async fn execute(client: &Client, transactions: &[Bytes]) -> Result<Vec<Option<Outcome>>, ClientError> {
+    let turn = client.route.turn();
+    let outcomes = client.execute_all(transactions, RESEND_INTERVAL).await?;
+
+    if let Some(Some(Outcome::Rejected(first))) = outcomes.first()
+        && first.rejection == "Unavailable"
+    {
+        client.route.leave(turn);
+    }
+    Ok(outcomes)
 }
 
 /// The steps that need the chain's state, which is read at most once in a round.
@@ -179,75 +206,214 @@ impl Steps<'_> {
         self.snapshot.get_or_try_init(|| self.shared.chain.refresh(Duration::ZERO)).await
     }
 
-    async fn decide(&self, attempt: &Attempt, is_first: bool) -> Result<Step, ClientError> {
-        let (Shared { issuer, chain, waiters, .. }, record) = (self.shared, &attempt.record);
-        let (is_cancellation, stated) = (record.cancels().is_some(), waiters.stated(record));
-        let has_fixed_fee = stated.as_ref().map_or(record.body.fixed_fee, |request| request.fee.is_some());
-        let situation = Situation { is_first, is_cancellation, has_fixed_fee, can_sign: true };
+    async fn sender_keys(&self) -> Result<&KeyList, ClientError> {
+        let Shared { chain, issuer, .. } = self.shared;
+        let read = || async { chain.client.keys(issuer.sender, None).await.map(|keys| keys.value) };
+        self.keys.get_or_try_init(read).await
+    }
+
+    async fn decide(&self, attempt: &Attempt, is_next_nonce: bool) -> Result<Step, ClientError> {
+        let record = &attempt.record;
+        let stated = self.shared.waiters.stated(record);
+        let situation = Situation {
+            is_first: is_next_nonce,
+            is_cancellation: record.cancels().is_some(),
+            has_fixed_fee: stated.as_ref().map_or(record.body.fixed_fee, |request| request.fee.is_some()),
+            can_sign: true,
+        };
+
         // The keys matter only for a renewal, and checking them can take a request.
         let step = attempt.decide(situation);
         if step != Step::Renew {
             return Ok(step);
         }
-        let signers = if is_cancellation {
-            Some(issuer.sender_signers.clone())
-        } else {
-            issuer.authority(record, stated.as_deref(), &chain.snapshot().rules).map(|authority| authority.signers)
-        };
-        let can_sign = match signers.as_deref().map(keys) {
-            Some(held) if response(attempt.newest()) == Response::Unauthorized => {
-                let read = || async { chain.client.keys(issuer.sender, None).await.map(|keys| keys.value) };
-                let are_new = record.newest().is_some_and(|newest| newest.signers() != held);
-                are_new && self.keys.get_or_try_init(read).await?.accepts(&held)
-            }
-            held => held.is_some(),
-        };
+
+        let can_sign = self.can_sign(attempt, stated.as_deref()).await?;
         Ok(attempt.decide(Situation { can_sign, ..situation }))
     }
 
+    /// True if the wallet has the keys for another version of the record.
+    async fn can_sign(&self, attempt: &Attempt, stated: Option<&Request>) -> Result<bool, ClientError> {
+        let Shared { issuer, chain, .. } = self.shared;
+        let record = &attempt.record;
+
+        let held_keys = if record.cancels().is_some() {
+            keys(&issuer.sender_signers)
+        } else if let Some(authority) = issuer.authority(record, stated, &chain.snapshot().rules) {
+            keys(&authority.signers)
+        } else {
+            return Ok(false);
+        };
+        if attempt.newest_response() != Response::Unauthorized {
+            return Ok(true);
+        }
+
+        // The node has rejected the last keys, so only other keys that the account accepts can help.
+        let are_new = record.newest().is_some_and(|newest| newest.signers() != held_keys);
+        Ok(are_new && self.sender_keys().await?.accepts(&held_keys))
+    }
+
+    /// Notes what the step means for the round, and which change the record needs.
+    async fn take(
+        &self,
+        step: Step,
+        attempt: Attempt,
+        round: &mut Round,
+        changes: &mut Changes,
+    ) -> Result<(), ClientError> {
+        let is_replay = !attempt.record.is_open;
+        if is_replay && ends_payment(step) {
+            attempt.log_failed_replay(step);
+            return Ok(());
+        }
+
+        match step {
+            // The next round submits the record again.
+            Step::Resend | Step::AskAll => {}
+            Step::Renew => {
+                if self.would_renewal_help(&attempt).await? {
+                    let cancels = attempt.record.cancels();
+                    changes.to_sign.push(NewVersion { record: attempt.record, cancels });
+                }
+            }
+            Step::Cancel => {
+                if is_replay || self.shared.policy.keeps_refused {
+                    round.needs_user = true;
+                } else {
+                    let cancels = Some(attempt.blocker().reason);
+                    changes.to_sign.push(NewVersion { record: attempt.record, cancels });
+                }
+            }
+            Step::Blocked => round.needs_user = true,
+            Step::FillGap => {
+                round.blocker = Some(self.gap_blocker(&attempt).await?);
+                round.has_gap = true;
+            }
+            // The record is parked until a call asks for its ID again.
+            Step::Unknown => changes.ended.push(Record { is_open: false, ..attempt.record }),
+            Step::Superseded => changes.superseded.push(attempt.record),
+            Step::Finalized(version) => changes.ended.extend(self.finalize(attempt, version)),
+        }
+        Ok(())
+    }
+
     /// True if new terms would differ in what the node has rejected. A node that lags must not cause endless versions.
-    async fn confirms(&self, attempt: &Attempt) -> Result<bool, ClientError> {
+    async fn would_renewal_help(&self, attempt: &Attempt) -> Result<bool, ClientError> {
         let Snapshot { rules, account, .. } = self.snapshot().await?;
-        Ok(attempt.record.newest().is_some_and(|newest| match response(attempt.newest()) {
+        let Some(newest) = attempt.record.newest() else { return Ok(false) };
+
+        Ok(match attempt.newest_response() {
             Response::Expired => newest.terms.expiry_height <= account.height,
             Response::ExpiryTooFar => newest.terms.expiry_height > account.height.saturating_add(RECEIPT_BLOCKS),
             Response::FeeTooLow => newest.terms.fee < rules.minimum_fee,
             _ => true,
-        }))
+        })
     }
 
-    async fn add_version(&self, mut record: Record, cancels: Option<String>) -> Result<Record, Fault> {
+    /// Names the missing nonce for which the attempt waits.
+    async fn gap_blocker(&self, attempt: &Attempt) -> Result<Blocker, ClientError> {
+        let nonce = self.snapshot().await?.next_nonce();
+        let detail =
+            format!("no transaction has this nonce; if that lasts, use it with `bizra-node tx send --nonce {nonce}`");
+        Ok(Blocker { nonce: Some(nonce), id: None, detail, ..attempt.blocker() })
+    }
+
+    /// Returns the record, ended with the receipt of this version.
+    fn finalize(&self, attempt: Attempt, version: usize) -> Option<Record> {
+        let outcome = &attempt.outcomes[version - attempt.unsent_versions()];
+        let Some(Outcome::Finalized(receipt)) = outcome else { return None };
+
+        self.shared.chain.note_height(receipt.height);
+        let mut record = attempt.record;
+        record.finalize(version, receipt);
+        Some(record)
+    }
+
+    async fn store(&self, changes: Changes) -> Result<(), Fault> {
+        let store = &self.shared.store;
+
+        // Outcomes are stored first, so that they do not depend on the signer.
+        store.update(&changes.ended).await?;
+
+        // Each of these may take the next free nonce, so it is stored before the next one looks for a nonce.
+        for record in changes.superseded {
+            let record = self.supersede(record).await?;
+            store.update(&[record]).await?;
+        }
+
+        let signing: Vec<_> = changes.to_sign.into_iter().map(|new| self.add_version(new)).collect();
+        let signed: Vec<_> = stream::iter(signing).buffered(SIGNING_MAX).try_collect().await?;
+        store.update(&signed).await?;
+        Ok(())
+    }
+
+    async fn add_version(&self, new: NewVersion) -> Result<Record, Fault> {
         let Shared { issuer, waiters, .. } = self.shared;
+        let NewVersion { mut record, cancels } = new;
         tracing::debug!(id = record.id, nonce = record.nonce, cancels, "signing another version of a payment");
-        let (snapshot, stated) = (self.snapshot().await?, waiters.stated(&record));
-        record.add(match cancels {
+
+        let snapshot = self.snapshot().await?;
+        let stated = waiters.stated(&record);
+        let version = match cancels {
             Some(reason) => issuer.cancel(&record, &reason, snapshot).await?,
             None => issuer.renew(&record, record.nonce.unwrap_or(0), stated.as_deref(), snapshot).await?,
-        });
+        };
+
+        record.add(version);
         Ok(record)
     }
 
     /// Ends a payment whose nonce another transaction has used or, if that is trusted, gives it the next nonce.
     async fn supersede(&self, mut record: Record) -> Result<Record, Fault> {
-        let (Shared { chain, issuer, store, policy, waiters, .. }, versions) = (self.shared, record.transactions());
+        let Shared { chain, policy, .. } = self.shared;
+        let versions = record.transactions();
         let agreement = if policy.trusts_agreement { chain.client.agreement_on(&versions).await } else { None };
+
         if let Some(Agreement::Applied(receipt)) = &agreement {
             if let Some(version) = versions.iter().position(|bytes| TransactionId::of(bytes) == receipt.id) {
                 record.finalize(version, receipt);
             }
-        } else if (policy.trusts_node || agreement.is_some())
-            && record.cancels().is_none()
-            && issuer.authority(&record, waiters.stated(&record).as_deref(), &chain.snapshot().rules).is_some()
-        {
-            let (snapshot, stated) = (self.snapshot().await?, waiters.stated(&record));
-            let nonce = store.position(issuer.sender, snapshot.next_nonce()).await?.next_nonce;
-            record.body.versions = vec![issuer.renew(&record, nonce, stated.as_deref(), snapshot).await?];
-            record.nonce = Some(nonce);
-        } else if policy.trusts_agreement && agreement.is_none() && chain.client.route.urls.len() > 1 {
+            return Ok(record);
+        }
+
+        let is_trusted = policy.trusts_node || agreement.is_some();
+        if is_trusted && self.can_repeat(&record) {
+            return self.move_to_next_nonce(record).await;
+        }
+
+        let has_several_nodes = chain.client.route.urls.len() > 1;
+        let nodes_disagree = policy.trusts_agreement && has_several_nodes && agreement.is_none();
+        if nodes_disagree {
+            // The outcome is unknown, so the record is parked.
             record.is_open = false;
         } else {
             record.refuse("NonceTooLow", "another program with the same key has used the nonce");
         }
+        Ok(record)
+    }
+
+    /// True if the payment is still wanted, and the wallet may sign its request again.
+    fn can_repeat(&self, record: &Record) -> bool {
+        let Shared { chain, issuer, waiters, .. } = self.shared;
+        if record.cancels().is_some() {
+            return false;
+        }
+
+        let stated = waiters.stated(record);
+        issuer.authority(record, stated.as_deref(), &chain.snapshot().rules).is_some()
+    }
+
+    /// Replaces the record's versions with one that has the sender's next free nonce.
+    async fn move_to_next_nonce(&self, mut record: Record) -> Result<Record, Fault> {
+        let Shared { issuer, store, waiters, .. } = self.shared;
+        let snapshot = self.snapshot().await?;
+        let stated = waiters.stated(&record);
+
+        let nonce = store.position(issuer.sender, snapshot.next_nonce()).await?.next_nonce;
+        let version = issuer.renew(&record, nonce, stated.as_deref(), snapshot).await?;
+
+        record.body.versions = vec![version];
+        record.nonce = Some(nonce);
         Ok(record)
     }
 }

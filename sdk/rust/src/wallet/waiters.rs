@@ -54,7 +54,10 @@ impl Waiters {
         let mut inner = self.lock();
         let waiting = inner.by_id.entry(record.id.clone()).or_default();
         waiting.nonce = record.nonce.unwrap_or(0);
-        waiting.stated = stated.map(|request| (record.account, Arc::new(request))).or(waiting.stated.take());
+        if let Some(request) = stated {
+            waiting.stated = Some((record.account, Arc::new(request)));
+        }
+
         waiting.replies.retain(|(_, reply)| !reply.is_closed());
         waiting.replies.push((Instant::now(), reply));
     }
@@ -66,7 +69,8 @@ impl Waiters {
     /// The request that a call has made for this record. Accounts that share a sponsor may use the same ID.
     pub(super) fn stated(&self, record: &Record) -> Option<Arc<Request>> {
         let (account, request) = self.lock().by_id.get(&record.id)?.stated.clone()?;
-        (account == record.account && record.matches(request.action(), request.capacity)).then_some(request)
+        let is_for_record = account == record.account && record.matches(request.action(), request.capacity);
+        is_for_record.then_some(request)
     }
 
     pub(super) fn answer(&self, id: &str, result: &Result<Receipt, PayError>) {
@@ -77,7 +81,11 @@ impl Waiters {
 
     /// Ends the calls that a blocker holds up. A call that began after the attempt may follow a repair, and stays.
     pub(super) fn release(&self, blocker: &Blocker, attempt: Instant) {
-        for (id, waiting) in self.lock().by_id.iter_mut().filter(|(_, waiting)| Some(waiting.nonce) >= blocker.nonce) {
+        for (id, waiting) in &mut self.lock().by_id {
+            let precedes_blocker = blocker.nonce.is_some_and(|nonce| waiting.nonce < nonce);
+            if precedes_blocker {
+                continue;
+            }
             for (_, reply) in waiting.replies.extract_if(.., |(since, _)| *since <= attempt) {
                 let _ = reply.send(Err(PayError::unknown(id, blocker)));
             }

@@ -9,14 +9,16 @@ use bytes::Bytes;
 
 use super::{Record, StoreError};
 use crate::client::retry;
+use crate::error::ClientError;
 use crate::wallet::chain::{Chain, Rules};
 use crate::wallet::issuer::Issuer;
 use crate::wallet::journal::shared_journal;
-use crate::wallet::record::Version;
+use crate::wallet::record::{NO_SIGNATURE, Version};
 use crate::wallet::{Journal, JournalEntry, PayError};
 
-/// An entry whose transaction ends like this records that the payment was not applied.
-const NO_SIGNATURE: [u8; 64] = [0; 64];
+const FOREIGN: &str = "is not a payment of this account and chain";
+const SIGNED_TWICE: &str =
+    "could be paid twice, because two wallets have shared the journal; remove the ID's later entries";
 
 pub(in crate::wallet) struct Log {
     /// The journal, or why it is no longer written.
@@ -40,11 +42,14 @@ impl Log {
         if entries.is_empty() {
             return Ok(());
         }
-        let (journal, before) = (&mut **self.journal.as_mut().map_err(|error| error.clone())?, self.length);
+
+        let journal = &mut **self.journal.as_mut().map_err(|error| error.clone())?;
+        let length_before = self.length;
         self.length += entries.len();
-        let appended = check_alone(journal, before)
+        let appended = check_alone(journal, length_before)
             .and_then(|()| journal.append(&entries))
             .and_then(|()| check_alone(journal, self.length));
+
         // The entries may be stored in part, so only reading the journal again shows which nonces are taken.
         appended.map_err(|error| self.stop(format!("cannot write the journal ({error}); open the wallet again")))
     }
@@ -57,23 +62,41 @@ fn check_alone(journal: &mut dyn Journal, length: usize) -> io::Result<()> {
     Ok(())
 }
 
+/// Returns the entries that turn the old record into the new one.
 fn entries(old: Option<&Record>, new: &Record) -> Vec<JournalEntry> {
-    let entry = |transaction: &[u8], cancels| JournalEntry {
-        id: new.id.clone(),
-        transaction: hex::encode(transaction),
-        cancels,
-    };
-    let written = old.filter(|old| old.nonce == new.nonce).map_or(0, |old| old.body.versions.len());
-    let signed = new.body.versions.iter().skip(written).filter(|_| new.nonce.is_some());
-    let outcome = new.body.outcome.as_ref().filter(|_| old.is_none_or(|old| old.body.outcome.is_none()));
-    let refusal = outcome.and_then(|outcome| outcome.reason.clone()).map(|reason| entry(&marker(new), Some(reason)));
+    let mut entries = Vec::new();
+
+    if new.nonce.is_some() {
+        let written = old.filter(|old| old.nonce == new.nonce).map_or(0, |old| old.body.versions.len());
+        for version in new.body.versions.iter().skip(written) {
+            entries.push(entry(new, &version.transaction, version.cancels.clone()));
+        }
+    }
+
+    let had_outcome = old.is_some_and(|old| old.body.outcome.is_some());
+    if had_outcome {
+        return entries;
+    }
+
     // After a restore of the chain, the newest entry is sent again, so it must not be a cancellation that came too late.
-    let winner = new.applied().filter(|_| outcome.is_some() && new.cancels().is_some());
-    signed.chain(winner).map(|version| entry(&version.transaction, version.cancels.clone())).chain(refusal).collect()
+    if let Some(applied) = new.applied()
+        && new.cancels().is_some()
+    {
+        entries.push(entry(new, &applied.transaction, applied.cancels.clone()));
+    }
+
+    if let Some(reason) = new.body.outcome.as_ref().and_then(|outcome| outcome.reason.clone()) {
+        entries.push(entry(new, &refusal_marker(new), Some(reason)));
+    }
+    entries
 }
 
-/// The first version without its last signature.
-fn marker(record: &Record) -> Vec<u8> {
+fn entry(record: &Record, transaction: &[u8], cancels: Option<String>) -> JournalEntry {
+    JournalEntry { id: record.id.clone(), transaction: hex::encode(transaction), cancels }
+}
+
+/// The first version without its last signature. An entry with it records that the payment was not applied.
+fn refusal_marker(record: &Record) -> Vec<u8> {
     let first = record.body.versions.first().and_then(|first| first.transaction.split_last_chunk::<64>());
     first.map(|(start, _)| [start, &NO_SIGNATURE].concat()).unwrap_or_default()
 }
@@ -87,65 +110,118 @@ pub(in crate::wallet) async fn load_journal(
     let loaded = tokio::task::spawn_blocking(move || journal.load().map(|entries| (entries, journal))).await;
     let (entries, journal) =
         loaded.map_err(io::Error::other).flatten().map_err(|error| PayError::Journal(error.to_string()))?;
-    let (snapshot, mut restored) = (chain.snapshot(), BTreeMap::new());
-    let invalid = |id: &str, why: &str| PayError::Journal(format!("entry {id:?} {why}"));
+
+    let snapshot = chain.snapshot();
+    let mut histories = BTreeMap::new();
     for entry in &entries {
-        let (record, replaced) = restored.entry(&entry.id).or_insert_with(|| (issuer.record(&entry.id), Vec::new()));
-        restore(record, replaced, entry, &snapshot.rules).map_err(|why| invalid(&entry.id, why))?;
+        let history = histories.entry(&entry.id).or_insert_with(|| History::new(issuer.record(&entry.id)));
+        history.apply(entry, &snapshot.rules).map_err(|why| invalid_entry(&entry.id, why))?;
     }
+
+    let account_nonce = snapshot.account.nonce;
     let mut records = Vec::new();
-    for (mut record, replaced) in restored.into_values() {
-        record.is_open = record.body.outcome.is_none() && record.nonce >= Some(snapshot.account.nonce);
-        for (nonce, transaction) in if record.is_open { replaced } else { Vec::new() } {
-            let is_used = nonce < snapshot.account.nonce;
-            let rejection = if is_used { retry(|| chain.client.submit_one(&transaction)).await? } else { None };
-            if rejection.is_none_or(|admission| Response::of_rejection(&admission.rejection) != Response::NonceUsed) {
-                return Err(invalid(&record.id, SIGNED_TWICE));
+    for History { mut record, replaced } in histories.into_values() {
+        record.is_open = record.body.outcome.is_none() && record.nonce >= Some(account_nonce);
+        if record.is_open {
+            for version in replaced {
+                if !version.has_lost_nonce(chain, account_nonce).await? {
+                    return Err(invalid_entry(&record.id, SIGNED_TWICE));
+                }
             }
         }
         records.push(record);
     }
+
     records.sort_by_key(|record| record.nonce);
     Ok((records, Log { journal: Ok(journal), length: entries.len() }))
 }
 
-const SIGNED_TWICE: &str =
-    "could be paid twice, because two wallets have shared the journal; remove the ID's later entries";
+fn invalid_entry(id: &str, why: &str) -> PayError {
+    PayError::Journal(format!("entry {id:?} {why}"))
+}
 
-/// Applies an entry to its record. Versions with an earlier nonce move to `replaced`.
-fn restore(
-    record: &mut Record,
-    replaced: &mut Vec<(u64, Bytes)>,
-    entry: &JournalEntry,
-    rules: &Rules,
-) -> Result<(), &'static str> {
-    const FOREIGN: &str = "is not a payment of this account and chain";
-    let transaction = Bytes::from(hex::decode(&entry.transaction).map_err(|_| FOREIGN)?);
-    if transaction.is_empty() || transaction.ends_with(&NO_SIGNATURE) {
-        if record.body.outcome.is_none() && (record.nonce.is_none() || marker(record) == transaction) {
-            if record.nonce.is_none() && !transaction.is_empty() {
-                record.add(Version { transaction, cancels: None });
-            }
-            record.refuse(entry.cancels.as_ref().ok_or(FOREIGN)?, "the journal records this outcome");
+/// What the entries with one ID have stated so far.
+struct History {
+    record: Record,
+    replaced: Vec<ReplacedVersion>,
+}
+
+/// A version from before its payment got another nonce.
+struct ReplacedVersion {
+    nonce: u64,
+    transaction: Bytes,
+}
+
+impl ReplacedVersion {
+    /// True if the node states that another transaction has used the nonce.
+    async fn has_lost_nonce(&self, chain: &Chain, account_nonce: u64) -> Result<bool, ClientError> {
+        if self.nonce >= account_nonce {
+            return Ok(false);
         }
-        return Ok(());
+
+        let rejection = retry(|| chain.client.submit_one(&self.transaction)).await?;
+        Ok(rejection.is_some_and(|admission| Response::of_rejection(&admission.rejection) == Response::NonceUsed))
     }
-    let signed = AnyTransaction::decode_any(&transaction).ok().filter(AnyTransaction::has_valid_signatures);
-    let signed = signed.ok_or("is damaged; restore the journal")?;
-    if !rules.cover(&signed) || signed.sender != record.sender {
-        return Err(FOREIGN);
+}
+
+impl History {
+    fn new(record: Record) -> Self {
+        Self { record, replaced: Vec::new() }
     }
-    let AnyTransaction { terms, action, capacity, .. } = signed;
-    if entry.cancels.is_none() && !record.matches(action, capacity) {
-        return Err(SIGNED_TWICE);
+
+    fn apply(&mut self, entry: &JournalEntry, rules: &Rules) -> Result<(), &'static str> {
+        let transaction = Bytes::from(hex::decode(&entry.transaction).map_err(|_| FOREIGN)?);
+        let is_refusal_marker = transaction.is_empty() || transaction.ends_with(&NO_SIGNATURE);
+        if is_refusal_marker {
+            self.apply_refusal(transaction, entry.cancels.as_deref())
+        } else {
+            self.apply_version(Version { transaction, cancels: entry.cancels.clone() }, rules)
+        }
     }
-    if record.nonce != Some(terms.nonce) {
+
+    fn apply_refusal(&mut self, marker: Bytes, reason: Option<&str>) -> Result<(), &'static str> {
+        let record = &mut self.record;
         if record.body.outcome.is_some() {
+            return Ok(());
+        }
+
+        let is_signed = record.nonce.is_some();
+        if is_signed && refusal_marker(record) != marker {
+            // The marker belongs to another version than the record's first.
+            return Ok(());
+        }
+        if !is_signed && !marker.is_empty() {
+            record.add(Version { transaction: marker, cancels: None });
+        }
+
+        record.refuse(reason.ok_or(FOREIGN)?, "the journal records this outcome");
+        Ok(())
+    }
+
+    /// Adds a signed version. Versions with an earlier nonce move to `replaced`.
+    fn apply_version(&mut self, version: Version, rules: &Rules) -> Result<(), &'static str> {
+        let record = &mut self.record;
+        let signed = AnyTransaction::decode_any(&version.transaction).ok().filter(AnyTransaction::has_valid_signatures);
+        let signed = signed.ok_or("is damaged; restore the journal")?;
+        if !rules.cover(&signed) || signed.sender != record.sender {
+            return Err(FOREIGN);
+        }
+
+        let AnyTransaction { terms, action, capacity, .. } = signed;
+        if version.cancels.is_none() && !record.matches(action, capacity) {
             return Err(SIGNED_TWICE);
         }
-        let earlier = record.nonce.replace(terms.nonce).unwrap_or(0);
-        replaced.extend(record.body.versions.drain(..).map(|version| (earlier, version.transaction)));
+
+        if record.nonce != Some(terms.nonce) {
+            if record.body.outcome.is_some() {
+                return Err(SIGNED_TWICE);
+            }
+            let nonce = record.nonce.replace(terms.nonce).unwrap_or(0);
+            let earlier = record.body.versions.drain(..);
+            self.replaced.extend(earlier.map(|Version { transaction, .. }| ReplacedVersion { nonce, transaction }));
+        }
+
+        record.add(version);
+        Ok(())
     }
-    record.add(Version { transaction, cancels: entry.cancels.clone() });
-    Ok(())
 }

@@ -55,11 +55,17 @@ impl Memory {
     }
 
     pub(super) fn update(&mut self, mut records: Vec<Record>) -> Result<bool, StoreError> {
-        records.retain(|new| {
-            let old = self.records.get(&new.id).filter(|old| old.revision == new.revision);
-            old.is_some_and(|old| old.nonce == new.nonce || !self.is_taken(new.nonce))
-        });
-        self.write(records.into_iter().map(|record| Record { revision: record.revision + 1, ..record }).collect())
+        records.retain(|record| self.can_update(record));
+        for record in &mut records {
+            record.revision += 1;
+        }
+        self.write(records)
+    }
+
+    /// True if the stored record has not changed since it was read, and a new nonce is free.
+    fn can_update(&self, new: &Record) -> bool {
+        let Some(old) = self.records.get(&new.id) else { return false };
+        old.revision == new.revision && (old.nonce == new.nonce || !self.is_taken(new.nonce))
     }
 
     fn is_taken(&self, nonce: Option<u64>) -> bool {
@@ -75,15 +81,23 @@ impl Memory {
     }
 
     fn put(&mut self, records: Vec<Record>) {
-        let key = |record: &Record| record.nonce.map(|nonce| (nonce, record.id.clone()));
         for record in records {
-            if let Some(old) = self.records.get(&record.id).and_then(key) {
-                self.signed.remove(&old);
-                self.open.remove(&old);
+            if let Some(old_key) = self.records.get(&record.id).and_then(index_key) {
+                self.signed.remove(&old_key);
+                self.open.remove(&old_key);
             }
-            self.signed.extend(key(&record));
-            self.open.extend(key(&record).filter(|_| record.is_open));
+
+            if let Some(key) = index_key(&record) {
+                if record.is_open {
+                    self.open.insert(key.clone());
+                }
+                self.signed.insert(key);
+            }
             self.records.insert(record.id.clone(), record);
         }
     }
+}
+
+fn index_key(record: &Record) -> Option<(u64, String)> {
+    Some((record.nonce?, record.id.clone()))
 }

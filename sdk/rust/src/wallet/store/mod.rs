@@ -84,7 +84,8 @@ impl Store {
     }
 
     pub(super) fn check_id(&self, id: &str) -> Result<(), StoreError> {
-        if matches!(self.0, Backend::Sql(_)) && (!(1..=ID_MAX_BYTES).contains(&id.len()) || id.contains('\0')) {
+        let fits_database = (1..=ID_MAX_BYTES).contains(&id.len()) && !id.contains('\0');
+        if matches!(self.0, Backend::Sql(_)) && !fits_database {
             return Err(StoreError::Unusable(format!(
                 "an ID must have 1 to {ID_MAX_BYTES} bytes, and no NUL character"
             )));
@@ -178,34 +179,50 @@ impl Store {
 
     /// Adds the records of a journal that the store lacks.
     pub(super) async fn import(&self, account: Address, records: &[Record]) -> Result<(), StoreError> {
-        let taken = |what: String| {
-            StoreError::Unusable(format!("cannot import the journal, because {what}; import it into an empty store"))
-        };
         for group in records.chunks(GROUP_MAX) {
-            let ids = group.iter().map(|record| self.check_id(&record.id).map(|()| record.id.clone()));
-            let (ids, mut missing_before) = (ids.collect::<Result<Vec<_>, _>>()?, usize::MAX);
-            loop {
-                let (known, mut missing) = (self.get(account, &ids).await?, Vec::new());
-                for record in group {
-                    match known.get(&record.id) {
-                        None => missing.push(record.clone()),
-                        Some(stored) if is_imported(record, stored) => {}
-                        Some(_) => {
-                            return Err(taken(format!("the store has another payment with the ID {:?}", record.id)));
-                        }
-                    }
-                }
-                if self.insert(&missing).await? {
-                    break;
-                }
-                // Otherwise, another wallet is importing the same journal.
-                if std::mem::replace(&mut missing_before, missing.len()) == missing.len() {
-                    return Err(taken("two payments have the same nonce".to_owned()));
-                }
-            }
+            self.import_group(account, group).await?;
         }
         Ok(())
     }
+
+    async fn import_group(&self, account: Address, group: &[Record]) -> Result<(), StoreError> {
+        group.iter().try_for_each(|record| self.check_id(&record.id))?;
+        let ids: Vec<_> = group.iter().map(|record| record.id.clone()).collect();
+
+        let mut missing_before = None;
+        loop {
+            let known = self.get(account, &ids).await?;
+            let missing = missing_records(group, &known)?;
+            if self.insert(&missing).await? {
+                return Ok(());
+            }
+
+            // If the number changes, the conflict is with another wallet that is importing the same journal.
+            if missing_before == Some(missing.len()) {
+                return Err(cannot_import("two payments have the same nonce"));
+            }
+            missing_before = Some(missing.len());
+        }
+    }
+}
+
+/// Returns the records that the store lacks. Fails if it has another payment with one of their IDs.
+fn missing_records(records: &[Record], known: &HashMap<String, Record>) -> Result<Vec<Record>, StoreError> {
+    let mut missing = Vec::new();
+    for record in records {
+        match known.get(&record.id) {
+            None => missing.push(record.clone()),
+            Some(stored) if is_imported(record, stored) => {}
+            Some(_) => {
+                return Err(cannot_import(&format!("the store has another payment with the ID {:?}", record.id)));
+            }
+        }
+    }
+    Ok(missing)
+}
+
+fn cannot_import(cause: &str) -> StoreError {
+    StoreError::Unusable(format!("cannot import the journal, because {cause}; import it into an empty store"))
 }
 
 /// True if the stored record continues the history of the journal's.

@@ -8,7 +8,7 @@ use futures::future::{BoxFuture, FutureExt as _};
 use tokio::sync::Mutex;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{Client, Error};
+use tokio_postgres::{Client, Error, Row};
 
 use super::StoreError;
 use super::sql::{Driver, Rows, statement};
@@ -43,19 +43,25 @@ impl Postgres {
             *kept = Some(connection);
             Ok(result)
         };
-        let late =
-            |_| StoreError::Unavailable(format!("PostgreSQL did not respond within {} s", STATEMENT_TIMEOUT.as_secs()));
-        tokio::time::timeout(STATEMENT_TIMEOUT, attempt).await.map_err(late)?.map_err(|error: ConnectError| {
-            let is_permanent = |code: &SqlState| PERMANENT.iter().any(|class| code.code().starts_with(class));
-            let message = format!("PostgreSQL: {}", with_cause(&error));
-            match error {
-                ConnectError::Server(error) if !error.code().is_some_and(is_permanent) => {
-                    StoreError::Unavailable(message)
-                }
-                _ => StoreError::Unusable(message),
-            }
-        })
+
+        let Ok(result) = tokio::time::timeout(STATEMENT_TIMEOUT, attempt).await else {
+            let seconds = STATEMENT_TIMEOUT.as_secs();
+            return Err(StoreError::Unavailable(format!("PostgreSQL did not respond within {seconds} s")));
+        };
+        result.map_err(|error: ConnectError| store_error(&error))
     }
+}
+
+fn store_error(error: &ConnectError) -> StoreError {
+    let message = format!("PostgreSQL: {}", with_cause(error));
+    match error {
+        ConnectError::Server(error) if !error.code().is_some_and(is_permanent) => StoreError::Unavailable(message),
+        _ => StoreError::Unusable(message),
+    }
+}
+
+fn is_permanent(code: &SqlState) -> bool {
+    PERMANENT.iter().any(|class| code.code().starts_with(class))
 }
 
 async fn query(client: &Client, name: &str, parameters: Vec<String>) -> Result<Option<Rows>, Error> {
@@ -64,9 +70,11 @@ async fn query(client: &Client, name: &str, parameters: Vec<String>) -> Result<O
         Err(error) if error.code().is_some_and(|code| CONFLICTS.contains(code)) => return Ok(None),
         rows => rows?,
     };
-    let texts =
-        |row: &tokio_postgres::Row| (0..row.len()).map(|at| row.try_get(at).map(Option::unwrap_or_default)).collect();
     rows.iter().map(texts).collect::<Result<Rows, _>>().map(Some)
+}
+
+fn texts(row: &Row) -> Result<Vec<String>, Error> {
+    (0..row.len()).map(|column| row.try_get(column).map(Option::unwrap_or_default)).collect()
 }
 
 impl Driver for Postgres {

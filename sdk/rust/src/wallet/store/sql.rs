@@ -75,6 +75,7 @@ impl Sql {
                 "a crash of the database could repeat payments; turn synchronous_commit on".to_owned(),
             ));
         }
+
         if exists != "1" {
             sql.0.create_tables().await?;
         }
@@ -97,6 +98,7 @@ impl Sql {
         if self.rows("binding", Vec::new()).await?.is_empty() {
             self.0.query("bind", vec![chain.to_owned()]).await?;
         }
+
         match self.row("binding", Vec::new()).await?.unwrap_or_default() {
             [format, _] if format != FORMAT => {
                 Err(StoreError::Unusable(format!("the store has format {format}; upgrade this program")))
@@ -120,8 +122,8 @@ impl Sql {
     pub(super) async fn position(&self, sender: Address, nonce: u64) -> Result<Position, StoreError> {
         let [next, cost, open] =
             self.row("position", vec![sender.to_string(), nonce.to_string()]).await?.unwrap_or_default();
-        let (next_nonce, cost) =
-            next.parse().ok().zip(cost.parse().ok()).ok_or_else(|| damaged("a nonce or a cost"))?;
+        let next_nonce = next.parse().map_err(|_| damaged("a nonce or a cost"))?;
+        let cost = cost.parse().map_err(|_| damaged("a nonce or a cost"))?;
         Ok(Position { next_nonce, cost, has_open: open == "1" })
     }
 
@@ -158,6 +160,7 @@ fn record(row: &[String]) -> Option<Record> {
         cost: cost.parse().ok()?,
         body: serde_json::from_str(body).ok()?,
     };
+
     let is_signed = record.nonce.is_some() && record.requested().is_some();
     let is_valid = if record.body.outcome.is_some() { !record.is_open } else { is_signed };
     is_valid.then_some(record)

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use futures::future::{BoxFuture, FutureExt as _};
-use rusqlite::{Connection, ErrorCode};
+use rusqlite::{Connection, ErrorCode, Row};
 
 use super::sql::{Driver, Rows, statement};
 use super::{StoreError, blocking};
@@ -35,22 +35,24 @@ impl Sqlite {
             Some(connection) => work(connection),
             None => work(connection.insert(connect(&path)?)),
         });
-        result.await?.map_err(|error| {
-            let path = self.path.display();
-            match error.sqlite_error_code() {
-                Some(ErrorCode::DatabaseBusy | ErrorCode::DiskFull) => {
-                    StoreError::Unavailable(format!("{path}: {error}"))
-                }
-                _ => StoreError::Unusable(format!(
-                    "cannot use the store {path}: {error}; it must be a SQLite file in a writable directory"
-                )),
-            }
-        })
+        result.await?.map_err(|error| self.store_error(&error))
+    }
+
+    fn store_error(&self, error: &rusqlite::Error) -> StoreError {
+        let path = self.path.display();
+        match error.sqlite_error_code() {
+            Some(ErrorCode::DatabaseBusy | ErrorCode::DiskFull) => StoreError::Unavailable(format!("{path}: {error}")),
+            _ => StoreError::Unusable(format!(
+                "cannot use the store {path}: {error}; it must be a SQLite file in a writable directory"
+            )),
+        }
     }
 }
 
 fn connect(path: &Path) -> rusqlite::Result<Connection> {
-    let (connection, start) = (Connection::open(path)?, Instant::now());
+    let connection = Connection::open(path)?;
+    let start = Instant::now();
+
     // The change of a new file's journal mode does not wait for other processes.
     while let Err(error) = connection.execute_batch(statement(STATEMENTS, "connect")) {
         if error.sqlite_error_code() != Some(ErrorCode::DatabaseBusy) || start.elapsed() > RETRY_TIME {
@@ -61,21 +63,26 @@ fn connect(path: &Path) -> rusqlite::Result<Connection> {
     Ok(connection)
 }
 
+fn query(connection: &Connection, name: &str, parameters: Vec<String>) -> rusqlite::Result<Option<Rows>> {
+    // SQLite numbers `$1` by its place in the text, and `?1` by its digit.
+    let text = statement(STATEMENTS, name).replace("$1", "?1").replace("$2", "?2").replace("$3", "?3");
+    let mut prepared = connection.prepare(&text)?;
+    let columns = prepared.column_count();
+
+    let rows = prepared.query_map(rusqlite::params_from_iter(parameters), |row| texts(row, columns))?;
+    match rows.collect::<Result<Rows, _>>() {
+        Err(error) if error.sqlite_error_code() == Some(ErrorCode::ConstraintViolation) => Ok(None),
+        rows => rows.map(Some),
+    }
+}
+
+fn texts(row: &Row<'_>, columns: usize) -> rusqlite::Result<Vec<String>> {
+    (0..columns).map(|column| row.get(column).map(Option::unwrap_or_default)).collect()
+}
+
 impl Driver for Sqlite {
     fn query(&self, name: &'static str, parameters: Vec<String>) -> BoxFuture<'_, Result<Option<Rows>, StoreError>> {
-        self.run(move |connection| {
-            // SQLite numbers `$1` by its place in the text, and `?1` by its digit.
-            let mut prepared = connection
-                .prepare(&statement(STATEMENTS, name).replace("$1", "?1").replace("$2", "?2").replace("$3", "?3"))?;
-            let columns = prepared.column_count();
-            let texts =
-                |row: &rusqlite::Row<'_>| (0..columns).map(|at| row.get(at).map(Option::unwrap_or_default)).collect();
-            match prepared.query_map(rusqlite::params_from_iter(parameters), texts)?.collect::<Result<Rows, _>>() {
-                Err(error) if error.sqlite_error_code() == Some(ErrorCode::ConstraintViolation) => Ok(None),
-                rows => rows.map(Some),
-            }
-        })
-        .boxed()
+        self.run(move |connection| query(connection, name, parameters)).boxed()
     }
 
     fn create_tables(&self) -> BoxFuture<'_, Result<(), StoreError>> {
