@@ -100,9 +100,11 @@ impl Backfill {
         } else {
             return setup.folders.remove_backfill().map(|()| None);
         }
+
         let failed = |error| StorageError::Failed(format!("cannot start a thread: {error}"));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
-        let ((stop, stopped), (sender, progress)) = (oneshot::channel(), watch::channel(Progress::default()));
+        let (stop, stopped) = oneshot::channel();
+        let (sender, progress) = watch::channel(Progress::default());
         let worker = Worker { setup, progress: sender };
         let thread = crate::supervision::permanent_thread("backfill", move || {
             if lacks_history {
@@ -115,12 +117,14 @@ impl Backfill {
             // A name lookup that hangs must not delay the node's exit.
             runtime.shutdown_background();
         });
+
         Ok(Some(Self { progress, lacks_history, thread: Some((stop, thread.map_err(failed)?)) }))
     }
 
     /// Returns a function that adds the progress to a status whose volume fields are filled in.
     pub fn status_writer(&self) -> impl Fn(&mut NodeStatus) + Send + Sync + use<> {
-        let (progress, lacks_history) = (self.progress.clone(), self.lacks_history);
+        let progress = self.progress.clone();
+        let lacks_history = self.lacks_history;
         move |status| {
             let progress = progress.borrow();
             status.history_restore = lacks_history.then(|| progress.report.clone());

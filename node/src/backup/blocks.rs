@@ -65,7 +65,8 @@ impl Run {
 
 /// Decodes runs up to the one that ends at height `last`, which must be the end of the content.
 pub(super) fn decode(content: Bytes, last: u64) -> Result<Vec<Run>, DecodeError> {
-    let (mut reader, mut runs) = (Reader::new(content), Vec::<Run>::new());
+    let mut reader = Reader::new(content);
+    let mut runs = Vec::<Run>::new();
     while runs.last().and_then(Run::last).is_none_or(|block| block.height.0 != last) {
         runs.push(Run::decode(&mut reader)?);
     }

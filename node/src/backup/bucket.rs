@@ -64,7 +64,8 @@ impl Bucket {
     }
 
     async fn retry<T, F: Future<Output = Result<T, StoreError>>>(&self, send: impl Fn() -> F) -> Result<T, StoreError> {
-        let (started, mut pause) = (Instant::now(), PAUSE_MIN);
+        let started = Instant::now();
+        let mut pause = PAUSE_MIN;
         loop {
             match send().await {
                 Err(StoreError::Transient(cause)) if started.elapsed() < self.retry_time => {
@@ -128,6 +129,7 @@ impl Bucket {
             all.objects.extend(page.objects);
             all.next = page.next;
         }
+
         all.directories.sort_unstable();
         all.objects.sort_unstable_by(|left, right| left.path.cmp(&right.path));
         Ok(all)

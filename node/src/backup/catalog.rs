@@ -37,7 +37,8 @@ impl<'a, T> Descending<'a, T> {
         while self.found.is_empty()
             && let Some(digits) = self.prefixes.pop()
         {
-            let (bucket, prefix) = (self.bucket, format!("{}/{digits}", self.directory));
+            let bucket = self.bucket;
+            let prefix = format!("{}/{digits}", self.directory);
             let page =
                 if digits.len() < DIGITS { bucket.page(&prefix, None).await? } else { bucket.entries(&prefix).await? };
             if page.next.is_some() {
@@ -66,7 +67,8 @@ pub(super) struct ListedSnapshot {
 pub(super) fn snapshots(bucket: &Bucket, layout: Layout, highest: u64) -> Descending<'_, ListedSnapshot> {
     Descending::new(bucket, layout.snapshots(), highest, |page| {
         let snapshots = page.objects.into_iter().filter_map(|object| {
-            let (cutoff, root) = (number_in(&object.path, 0)?, Digest(decode_hex(object.path.rsplit('-').next()?)?));
+            let cutoff = number_in(&object.path, 0)?;
+            let root = Digest(decode_hex(object.path.rsplit('-').next()?)?);
             Some((cutoff, ListedSnapshot { cutoff, root, written_seconds: object.written_seconds }))
         });
         snapshots.collect()

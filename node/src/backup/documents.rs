@@ -26,8 +26,9 @@ async fn read_copy<T>(bucket: &Bucket, path: &str, parse: impl Fn(Bytes) -> Opti
             return Ok(document);
         }
     }
-    Err(bucket
-        .invalid(path, if copies.is_empty() { "is missing" } else { "is truncated or altered: it has another hash" }))
+
+    let defect = if copies.is_empty() { "is missing" } else { "is truncated or altered: it has another hash" };
+    Err(bucket.invalid(path, defect))
 }
 
 async fn read_genesis(bucket: &Bucket, hash: Digest) -> Result<(LoadedGenesis, Bytes), BackupError> {
@@ -59,7 +60,11 @@ async fn has_copy(bucket: &Bucket, path: &str, is_valid: impl Fn(&Bytes) -> bool
 /// accident.
 async fn require_unique_id(bucket: &Bucket, own: &LoadedGenesis) -> Result<(), BackupError> {
     let chains = hashes(bucket, "").await?;
-    for hash in chains.iter().filter(|_| !chains.contains(&own.hash)) {
+    if chains.contains(&own.hash) {
+        return Ok(());
+    }
+
+    for hash in &chains {
         let other = tolerating_damage(read_genesis(bucket, *hash).await)?;
         if other.is_ok_and(|(other, _)| other.genesis.chain_id == own.genesis.chain_id) {
             return Err(BackupError::OtherChain(format!(
@@ -80,6 +85,7 @@ pub(super) async fn upload(bucket: &Bucket, source: &BackupSource, on_missing: &
         require_unique_id(bucket, &source.genesis).await?;
         bucket.put_copy(|copy| layout.genesis(copy), source.genesis_file.clone()).await?;
     }
+
     for restart in (1..=source.restarts.count()).filter_map(|number| source.restarts.get(number)) {
         let name = |copy| layout.restart(restart.document.number, restart.hash, copy);
         // Copies of a document may differ in their signatures, and any complete one will do.
@@ -105,6 +111,7 @@ pub(super) async fn upload_owner_seed(
         on_missing();
         bucket.put_copy(name, encrypted.clone()).await?;
     }
+
     if !has_seed_marker(bucket, layout).await? {
         bucket.put(&layout.seed_marker(), Bytes::from_static(b"true\n")).await?;
     }
@@ -125,7 +132,8 @@ async fn next_restarts(
     genesis: &LoadedGenesis,
     known: &PinnedRestarts,
 ) -> Result<Vec<CheckedRestart>, BackupError> {
-    let (mut found, mut invalid) = (Vec::new(), None);
+    let mut found = Vec::new();
+    let mut invalid = None;
     for object in bucket.objects(&Layout(genesis.hash).restarts()).await? {
         if number_in(&object.path, 0) == Some(known.count() + 1) {
             match parse_restart(&bucket.get(&object.path).await?, genesis) {
@@ -134,7 +142,11 @@ async fn next_restarts(
             }
         }
     }
-    invalid.filter(|_| found.is_empty()).map_or(Ok(found), Err)
+
+    match invalid {
+        Some(error) if found.is_empty() => Err(error),
+        _ => Ok(found),
+    }
 }
 
 /// The encrypted seeds of the owners in a backup.
@@ -161,7 +173,9 @@ impl Documents {
     pub async fn read(bucket: &Bucket, genesis_hash: Digest, trusted: &[Digest]) -> Result<Self, BackupError> {
         require_chain(bucket, genesis_hash).await?;
         let (genesis, genesis_file) = read_genesis(bucket, genesis_hash).await?;
-        let (mut restarts, mut unused) = (PinnedRestarts::new(genesis_hash), trusted.to_vec());
+
+        let mut restarts = PinnedRestarts::new(genesis_hash);
+        let mut unused = trusted.to_vec();
         while let Some(first) = unused.first() {
             let found = next_restarts(bucket, &genesis, &restarts).await?;
             let Some(next) = found.into_iter().find(|restart| unused.contains(&restart.hash)) else {
@@ -178,6 +192,7 @@ impl Documents {
     pub async fn owner_seeds(&self, bucket: &Bucket) -> Result<OwnerSeeds, BackupError> {
         let layout = Layout(self.genesis.hash);
         let is_expected = has_seed_marker(bucket, layout).await?;
+
         let mut read = Vec::new();
         for object in bucket.objects(&layout.owners()).await? {
             if object.path.rsplit('.').next() == Some("age") {
@@ -185,6 +200,7 @@ impl Documents {
                 read.push((file.filter(|file| object.path.contains(&content_hash(file))), object));
             }
         }
+
         read.sort_by_key(|(file, object)| (std::cmp::Reverse(object.written_seconds), file.is_none()));
         let defect = match read.first() {
             Some((None, newest)) => Some(bucket.invalid(&newest.path, "is truncated or altered").to_string()),
@@ -211,6 +227,7 @@ async fn require_known_domains(
         let is_abandoned = documents.iter().any(|document| {
             document.path.contains(&domain.to_string()) && number_in(&document.path, 0) <= Some(known.count())
         });
+
         if !is_pinned
             && !is_abandoned
             && let Some((_, object)) = catalog::end(bucket, layout, domain).await?

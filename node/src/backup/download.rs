@@ -46,13 +46,16 @@ async fn replay_epoch(
     until: u64,
     progress: &mut dyn FnMut(String),
 ) -> Result<Option<Stop>, BackupError> {
-    let (epoch, mut rejected, mut is_limited) = (replay.epoch(), None, false);
+    let epoch = replay.epoch();
+    let mut rejected = None;
+    let mut is_limited = false;
     // Each object is used once. Where it falls short, another copy or another writer's object may lead further.
     loop {
         let plan = BlockObject::cover(&objects, replay.next(), until);
         if plan.is_empty() {
             break;
         }
+
         let at_once = objects_at_once(&plan);
         let download = async |object: BlockObject| (blocks::read(bucket, &object).await, object);
         let mut downloads = std::pin::pin!(stream::iter(plan).map(download).buffered(at_once));
@@ -64,7 +67,8 @@ async fn replay_epoch(
             match tolerating_damage(runs)?.map(|runs| replay.apply(runs, until)) {
                 Ok(Ok(is_complete)) => {
                     progress(format!("restored block {} in epoch {epoch}", replay.next() - 1));
-                    (rejected, is_limited) = (None, is_limited || !is_complete);
+                    rejected = None;
+                    is_limited |= !is_complete;
                 }
                 Ok(Err(Rejection::Invalid(why))) => {
                     rejected = Some(bucket.invalid(path, format_args!("is not part of this chain: {why}")));
@@ -77,6 +81,7 @@ async fn replay_epoch(
             }
         }
     }
+
     if is_limited || replay.next() > until {
         return Ok(Some(Stop::Limit));
     }

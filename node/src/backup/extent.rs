@@ -33,18 +33,22 @@ impl Extent {
     pub(super) async fn follow_links(
         &mut self,
         bucket: &Bucket,
-        (genesis, restarts): (&LoadedGenesis, &PinnedRestarts),
+        genesis: &LoadedGenesis,
+        restarts: &PinnedRestarts,
         oldest: Option<Epoch>,
         mut take: impl FnMut(&Link, Option<Proven>) -> Result<(), BackupError>,
     ) -> Result<EpochWalk, BackupError> {
-        let (layout, mut walk) = (Layout(genesis.hash), EpochWalk::new(&Chain::new(genesis, restarts.consensus()))?);
+        let layout = Layout(genesis.hash);
+        let mut walk = EpochWalk::new(&Chain::new(genesis, restarts.consensus()))?;
         let needed = self.epoch.max(restarts.last().map(|restart| restart.consensus.epoch));
         walk.set_destination(oldest.or(needed).unwrap_or_default());
-        let damaged = links::walk((bucket, layout), &mut walk, |link, proven| {
+
+        let damaged = links::walk(bucket, layout, &mut walk, |link, proven| {
             self.height = self.height.max(link.block.height.0);
             take(link, proven)
         })
         .await?;
+
         let reached = walk.current().epoch();
         self.link_defect = (Some(reached) < needed).then(|| {
             let page = bucket.url(&layout.link_page(reached.0 / links::page_epochs()));

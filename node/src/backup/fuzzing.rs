@@ -18,11 +18,13 @@ pub fn check_object(genesis: &LoadedGenesis, names: &[&str], content: &[u8]) {
     let listed = |name: &&str| Listed { path: (*name).to_owned(), bytes: content.len() as u64, written_seconds: 0 };
     let objects = BlockObject::among(names.iter().map(listed).collect());
     check_names(&objects);
+
     let _ = decode_chunk(content);
     if let Some(hashes) = snapshots::decode_manifest(content) {
         assert_eq!(snapshots::encode_manifest(&hashes), content, "two encodings of one manifest");
         let _ = snapshot_root(&hashes);
     }
+
     let Some(content) = content.strip_prefix(&[FORMAT]).map(Bytes::copy_from_slice) else { return };
     let mut walk = EpochWalk::new(&Chain::new(genesis, Restarts::default())).expect("the genesis is valid");
     if let Some(runs) = objects.first().and_then(|object| blocks::decode(content.clone(), object.last).ok()) {
@@ -36,6 +38,7 @@ pub fn check_object(genesis: &LoadedGenesis, names: &[&str], content: &[u8]) {
             assert_eq!(last.digest(), run.certificate.vote.digest, "the certificate is for another block");
         }
     }
+
     for link in links::decode(content).unwrap_or_default() {
         let epoch = walk.current().epoch().0;
         let is_valid = walk.advance(&link).is_ok();

@@ -25,7 +25,8 @@ pub async fn head(bucket: &Bucket, documents: &Documents) -> Result<Option<Head>
     let Documents { genesis, restarts, .. } = documents;
     let mut extent = Extent::list(bucket, Layout(genesis.hash), restarts).await?;
     require_all_restarts(bucket, genesis, restarts, extent.height).await?;
-    let walk = extent.follow_links(bucket, (genesis, restarts), None, |_, _| Ok(())).await?;
+    let walk = extent.follow_links(bucket, genesis, restarts, None, |_, _| Ok(())).await?;
+
     let Some(mut head) = last_readable(bucket, documents, &walk).await? else { return Ok(None) };
     head.defects.extend(extent.link_defect);
     if head.block.height.0 < extent.height {
@@ -35,7 +36,8 @@ pub async fn head(bucket: &Bucket, documents: &Documents) -> Result<Option<Head>
 }
 
 async fn last_readable(bucket: &Bucket, documents: &Documents, walk: &EpochWalk) -> Result<Option<Head>, BackupError> {
-    let (layout, domain) = (Layout(documents.genesis.hash), documents.restarts.domain());
+    let layout = Layout(documents.genesis.hash);
+    let domain = documents.restarts.domain();
     let mut epochs = catalog::epochs(bucket, layout, domain);
     while let Some(epoch) = epochs.next().await? {
         let mut objects = catalog::blocks(bucket, layout, domain, epoch).await?;

@@ -16,6 +16,8 @@
 //!
 //! A write-once bucket keeps a damaged object, so its replacement has the additional field `-copy<n>`.
 
+use std::ops::RangeInclusive;
+
 use bizra_chain::codec::Reader;
 use bizra_simplex::types::{Digest, Epoch};
 use bytes::Bytes;
@@ -123,11 +125,13 @@ impl Layout {
 
     pub(super) fn block_object(
         self,
-        (domain, epoch): (Digest, Epoch),
-        (first, last): (u64, u64),
+        domain: Digest,
+        epoch: Epoch,
+        heights: RangeInclusive<u64>,
         copy: u32,
         hash: &str,
     ) -> String {
+        let (first, last) = heights.into_inner();
         format!("{}/{first:020}-{last:020}{}-{hash}", self.epoch(domain, epoch), copy_field(copy))
     }
 }

@@ -40,6 +40,7 @@ pub(super) async fn upload_page(bucket: &Bucket, source: &BackupSource, last: Ep
         content.extend_from_slice(&(link.len() as u32).to_be_bytes());
         content.extend_from_slice(&link);
     }
+
     let hash = content_hash(&content);
     let name = |copy| source.layout().link_object(last.0 / page_epochs(), last, copy, &hash);
     bucket.put_copy(name, content.into()).await.map(drop)
@@ -100,13 +101,13 @@ async fn read(bucket: &Bucket, path: &str) -> Result<Vec<Link>, BackupError> {
 /// Passes the intact objects of a page that reach this epoch to `is_useful`, longest first, and returns the links of
 /// the first that it accepts. A writer with a gap uploads objects that have only some of their links.
 async fn find_in_page(
-    (bucket, layout): (&Bucket, Layout),
+    bucket: &Bucket,
+    layout: Layout,
     Epoch(epoch): Epoch,
     mut is_useful: impl FnMut(&[Link]) -> Result<bool, StorageError>,
 ) -> Result<Option<Vec<Link>>, BackupError> {
-    for (_, path) in
-        versions(bucket, layout, epoch / page_epochs()).await?.iter().rev().filter(|(last, _)| *last >= epoch)
-    {
+    let versions = versions(bucket, layout, epoch / page_epochs()).await?;
+    for (_, path) in versions.iter().rev().filter(|(last, _)| *last >= epoch) {
         if let Ok(links) = tolerating_damage(read(bucket, path).await)?
             && is_useful(&links)?
         {
@@ -120,60 +121,49 @@ async fn find_in_page(
 pub(super) async fn download_gap(bucket: &Bucket, source: &BackupSource) -> Result<(), BackupError> {
     let chain = Chain::new(&source.genesis, source.restarts.consensus());
     let fill = |links: &[Link]| Ok(fill_gap(&chain, &source.blocks, links)? > 0);
-    while let Some(gap) = source.blocks.link_gap()?
-        && find_in_page((bucket, source.layout()), gap.start, fill).await?.is_some()
-    {}
+    while let Some(gap) = source.blocks.link_gap()? {
+        if find_in_page(bucket, source.layout(), gap.start, fill).await?.is_none() {
+            break;
+        }
+    }
     Ok(())
 }
 
 /// Advances `walk` as far as the bucket's links lead. Passes each verified link to `take`, with the snapshot that it
 /// proves. Returns the error of a damaged object that would have led further.
 pub(super) async fn walk(
-    (bucket, layout): (&Bucket, Layout),
+    bucket: &Bucket,
+    layout: Layout,
     walk: &mut EpochWalk,
     mut take: impl FnMut(&Link, Option<Proven>) -> Result<(), BackupError>,
 ) -> Result<Option<BackupError>, BackupError> {
     walk.pass_restarts()?;
-    let download = async |page| {
-        let versions = versions(bucket, layout, page).await?;
-        let longest = if let Some((_, path)) = versions.last() { Some(read(bucket, path).await) } else { None };
-        Ok::<_, BackupError>((page, versions, longest))
-    };
-    let (mut first, mut damaged, mut stored_pages) = (0, None, None);
+
+    let mut first_page = 0;
+    let mut damaged = None;
+    let mut stored_pages = None;
     loop {
-        skip((bucket, layout), walk, &mut take).await?;
+        skip(bucket, layout, walk, &mut take).await?;
+
         let ahead = if walk.probe().is_some() { 1 } else { PAGES_AHEAD };
-        let pages = stream::iter(first.max(walk.current().epoch().0 / page_epochs())..).map(download).buffered(ahead);
+        let numbers = first_page.max(walk.current().epoch().0 / page_epochs())..;
+        let pages = stream::iter(numbers).map(|number| download_page(bucket, layout, number)).buffered(ahead);
         let mut pages = std::pin::pin!(pages);
-        while let Some((page, versions, mut longest)) = pages.next().await.transpose()? {
-            for (last, path) in versions.into_iter().rev() {
-                if last < walk.current().epoch().0 {
-                    break;
-                }
-                let links = if let Some(links) = longest.take() { links } else { read(bucket, &path).await };
-                let links = tolerating_damage(links)?.unwrap_or_else(|error| {
-                    damaged.get_or_insert((last, error));
-                    Vec::new()
-                });
-                // An object may also hold links of the chain that a restart has ended. Those do not verify.
-                for link in &links {
-                    if let Ok(proven) = walk.advance(link) {
-                        take(link, proven)?;
-                        walk.pass_restarts()?;
-                    }
-                }
-            }
+        while let Some(page) = pages.next().await.transpose()? {
+            let number = page.number;
+            follow_page(bucket, page, walk, &mut take, &mut damaged).await?;
+
             let Epoch(reached) = walk.current().epoch();
-            damaged.take_if(|(last, _)| *last < reached);
-            if reached / page_epochs() <= page {
+            damaged.take_if(|damaged| damaged.last_epoch < reached);
+            if reached / page_epochs() <= number {
                 // Pages are lost, or their writer has skipped them too.
                 let end = walk.skippable().end.0.div_ceil(page_epochs());
-                if page + 1 < end && stored_pages.is_none() {
-                    stored_pages = Some(list_pages((bucket, layout)).await?);
+                if number + 1 < end && stored_pages.is_none() {
+                    stored_pages = Some(list_pages(bucket, layout).await?);
                 }
-                let next = stored_pages.iter().flatten().find(|next| (page + 1..end).contains(next));
-                let Some(next) = next else { return Ok(damaged.map(|(_, error)| error)) };
-                first = *next;
+                let next = stored_pages.iter().flatten().find(|next| (number + 1..end).contains(next));
+                let Some(next) = next else { return Ok(damaged.map(|damaged| damaged.error)) };
+                first_page = *next;
                 break;
             }
             if walk.probe().is_some() {
@@ -183,17 +173,74 @@ pub(super) async fn walk(
     }
 }
 
+/// A page whose longest object was read in advance.
+struct DownloadedPage {
+    number: u64,
+    /// The result of [`versions`].
+    versions: Vec<(u64, String)>,
+    longest: Option<Result<Vec<Link>, BackupError>>,
+}
+
+/// An object with links that cannot be used.
+struct DamagedObject {
+    last_epoch: u64,
+    error: BackupError,
+}
+
+async fn download_page(bucket: &Bucket, layout: Layout, number: u64) -> Result<DownloadedPage, BackupError> {
+    let versions = versions(bucket, layout, number).await?;
+    let longest = if let Some((_, path)) = versions.last() { Some(read(bucket, path).await) } else { None };
+    Ok(DownloadedPage { number, versions, longest })
+}
+
+/// Advances `walk` through the objects of a page, longest first. Records the first damaged one in `damaged`.
+async fn follow_page(
+    bucket: &Bucket,
+    mut page: DownloadedPage,
+    walk: &mut EpochWalk,
+    take: &mut impl FnMut(&Link, Option<Proven>) -> Result<(), BackupError>,
+    damaged: &mut Option<DamagedObject>,
+) -> Result<(), BackupError> {
+    for (last_epoch, path) in page.versions.into_iter().rev() {
+        if last_epoch < walk.current().epoch().0 {
+            break;
+        }
+
+        let links = if let Some(links) = page.longest.take() { links } else { read(bucket, &path).await };
+        let links = match tolerating_damage(links)? {
+            Ok(links) => links,
+            Err(error) => {
+                damaged.get_or_insert(DamagedObject { last_epoch, error });
+                continue;
+            }
+        };
+
+        // An object may also hold links of the chain that a restart has ended. Those do not verify.
+        for link in &links {
+            if let Ok(proven) = walk.advance(link) {
+                take(link, proven)?;
+                walk.pass_restarts()?;
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Skips epochs until the validators change or the recent links begin.
 async fn skip(
-    place: (&Bucket, Layout),
+    bucket: &Bucket,
+    layout: Layout,
     walk: &mut EpochWalk,
     take: &mut impl FnMut(&Link, Option<Proven>) -> Result<(), BackupError>,
 ) -> Result<(), BackupError> {
-    let (mut page, mut links) = (None, Vec::new());
+    let mut page = None;
+    let mut links = Vec::new();
     while let Some(probe) = walk.probe() {
-        if page.replace(probe.0 / page_epochs()) != page {
+        let probed_page = Some(probe.0 / page_epochs());
+        if page != probed_page {
+            page = probed_page;
             let first = Epoch(probe.0 - probe.0 % page_epochs());
-            links = find_in_page(place, first, |_| Ok(true)).await?.unwrap_or_default();
+            links = find_in_page(bucket, layout, first, |_| Ok(true)).await?.unwrap_or_default();
         }
         let link = links.iter().rfind(|link| (walk.skippable().start..=probe).contains(&link.block.epoch));
         match link.map(|link| (link, walk.advance(link))) {
@@ -206,7 +253,7 @@ async fn skip(
 }
 
 /// The numbers of all pages in ascending order. This takes one request for every 256,000 epochs.
-async fn list_pages((bucket, layout): (&Bucket, Layout)) -> Result<Vec<u64>, BackupError> {
+async fn list_pages(bucket: &Bucket, layout: Layout) -> Result<Vec<u64>, BackupError> {
     let directories = bucket.entries(&format!("{}/", layout.links())).await?.directories;
     Ok(directories.iter().filter_map(|path| number_in(path, 0)).collect())
 }

@@ -59,6 +59,7 @@ impl Provider {
             let client = Client::Directory(LocalFileSystem::new().with_fsync(true));
             return Ok(Self { client, prefix: location.prefix, values: Values::default() });
         };
+
         let values = settings.read(cloud, environment)?;
         warn_once(&values.unknown);
         let client = validation::check_values(&values)
@@ -89,6 +90,7 @@ impl Provider {
                 .await
                 .map_err(|_| StoreError::Transient("the file system does not respond".to_owned()))?,
         };
+
         let panicked = "the client panicked; check the bucket's endpoint and the token of the cloud identity";
         let result = outcome.map_err(|_| StoreError::Rejected(panicked.to_owned()))?;
         result.map_err(|error| failure::classify(&error, &self.values))
@@ -118,6 +120,7 @@ impl Provider {
                 (client.list_with_delimiter(Some(&self.path(directory)?)).await?, None)
             }
         };
+
         // This also drops the empty object with which some tools mark the listed directory.
         let relative = |path: &Path| {
             path.as_ref().strip_prefix(&self.prefix).filter(|path| path.starts_with(prefix)).map(str::to_owned)
@@ -126,6 +129,7 @@ impl Provider {
             let path = relative(&meta.location)?;
             Some(Listed { path, bytes: meta.size, written_seconds: meta.last_modified.timestamp() })
         };
+
         let directories = found.common_prefixes.iter().filter_map(relative).collect();
         Ok(Page { directories, objects: found.objects.iter().filter_map(listed).collect(), next })
     }

@@ -51,20 +51,23 @@ impl Replay {
     /// Opens a database that is empty or has blocks, or one that has only a snapshot in the epoch `snapshot_epoch`.
     pub(super) fn open(
         database: Database,
-        (genesis, restarts): (&LoadedGenesis, &PinnedRestarts),
+        genesis: &LoadedGenesis,
+        restarts: &PinnedRestarts,
         snapshot_epoch: Option<Epoch>,
     ) -> Result<Self, BackupError> {
         let blocks = BlockStore::open(database, genesis.block())?;
         let store = ChainStore::open(blocks.clone(), genesis, restarts.ledger(), None);
         let store = store.map_err(|error| StorageError::Failed(error.to_string()))?;
+
         let restarts = restarts.consensus();
         let last = blocks.get(blocks.finalized().0)?.map(|stored| stored.block).filter(|_| snapshot_epoch.is_none());
         let epoch = snapshot_epoch.or(last.as_ref().map(|last| restarts.after(last).unwrap_or(last.epoch)));
         let chain = Chain::new(genesis, restarts.clone());
         let anchor = epoch.and_then(|epoch| anchor_epoch(&restarts, epoch));
         let walk = walk_at(&chain, &blocks, anchor.map_or(Epoch(0), Epoch::next))?;
-        let (genesis_hash, proven) = (genesis.hash, [None, None]);
-        let mut replay = Self { store, genesis_hash, restarts, walk, last, proven, transactions: 0 };
+
+        let mut replay =
+            Self { store, genesis_hash: genesis.hash, restarts, walk, last, proven: [None, None], transactions: 0 };
         while Some(replay.epoch()) < epoch {
             replay.enter_next_epoch()?;
         }
@@ -105,6 +108,7 @@ impl Replay {
             self.verify(run, parent)?;
             parent = run.last();
         }
+
         if !runs.is_empty() {
             self.execute(&runs)?;
         }
@@ -113,7 +117,8 @@ impl Replay {
 
     /// Drops the blocks that are already applied, those that a restart has discarded, and the runs beyond `until`.
     fn select(&self, runs: Vec<Run>, until: u64) -> (Vec<Run>, bool) {
-        let (next, restart) = (self.next(), self.restarts.ending(self.epoch()));
+        let next = self.next();
+        let restart = self.restarts.ending(self.epoch());
         let end = restart.map_or(u64::MAX, |restart| restart.block.height.0);
         let mut selected = Vec::new();
         for mut run in runs {
@@ -147,6 +152,7 @@ impl Replay {
             }
             parent = Some(block);
         }
+
         // The owners' signatures finalize the last block before a restart.
         match self.restarts.ending(self.epoch()).zip(run.last()) {
             Some((restart, last)) if *last == restart.block => Ok(()),
@@ -170,6 +176,7 @@ impl Replay {
         let database = self.store.database();
         let mut writes = database.writes_deferring_effects();
         writes.include_deferred();
+
         let executed = self.store.ledger().executed();
         let blocks = runs.iter().flat_map(|run| &run.blocks).filter(|(block, _)| block.height > executed);
         let batches = blocks.flat_map(|(block, batches)| block.batches.iter().copied().zip(batches.iter().cloned()));
@@ -177,6 +184,7 @@ impl Replay {
         if !batches.is_empty() {
             self.store.blocks.put_batches_in_segment(&mut writes, &batches)?;
         }
+
         for run in runs {
             self.store.blocks.finalize(&mut writes, &run.headers(), &run.certificate)?;
             for (block, batches) in run.blocks.iter().filter(|(block, _)| block.height > executed) {
@@ -186,6 +194,7 @@ impl Replay {
                 self.transactions += outcome.receipts.len() as u64;
             }
         }
+
         writes.commit_unsynced()?;
         let Some(last) = runs.last().and_then(Run::last) else { return Ok(()) };
         self.store.blocks.finalized_to(last);

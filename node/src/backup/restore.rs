@@ -94,14 +94,14 @@ pub enum Recovery {
 /// Restores the chain into `data_dir`, whose database must have no blocks. `progress` is called often.
 pub async fn restore(
     bucket: &Bucket,
-    chain: (&LoadedGenesis, &PinnedRestarts),
+    (genesis, restarts): (&LoadedGenesis, &PinnedRestarts),
     data_dir: &Path,
     options: RestoreOptions,
     progress: &mut dyn FnMut(String),
 ) -> Result<Restored, BackupError> {
     let folders = DatabaseFolders::new(data_dir);
-    let restored = Restore::begin(bucket, chain, &folders, options, progress).await?.build().await?;
-    folders.finish_restoring(&chain.0.block())?;
+    let restored = Restore::begin(bucket, genesis, restarts, &folders, options, progress).await?.build().await?;
+    folders.finish_restoring(&genesis.block())?;
     Ok(restored)
 }
 
@@ -109,61 +109,80 @@ pub async fn restore(
 /// if it has everything that the bucket shows, and nothing above `until`. It is never deleted.
 pub async fn recover(
     bucket: &Bucket,
-    chain: (&LoadedGenesis, &PinnedRestarts),
+    (genesis, restarts): (&LoadedGenesis, &PinnedRestarts),
     data_dir: &Path,
     options: RestoreOptions,
     progress: &mut dyn FnMut(String),
 ) -> Result<Recovery, BackupError> {
-    let (folders, genesis) = (DatabaseFolders::new(data_dir), chain.0.block());
-    folders.settle(&genesis)?;
-    let (base, own) = stored_chain(&folders, chain)?.unzip();
-    let has_history = base.is_some_and(|base| base <= options.from.highest());
-    if let Some(own) = own.as_ref().filter(|own| planted::is(Bug::KeepsAnyDatabase) && **own != genesis) {
+    let folders = DatabaseFolders::new(data_dir);
+    let genesis_block = genesis.block();
+    folders.settle(&genesis_block)?;
+
+    let stored = stored_chain(&folders, genesis, restarts)?;
+    let has_history = stored.as_ref().is_some_and(|stored| stored.base_height <= options.from.highest());
+    let own = stored.map(|stored| stored.last);
+    if let Some(own) = own.as_ref().filter(|own| planted::is(Bug::KeepsAnyDatabase) && **own != genesis_block) {
         return Ok(Recovery::Kept(own.clone()));
     }
-    let mut restore = Restore::begin(bucket, chain, &folders, options, progress).await?;
-    // Blocks that the bucket lacks matter more than the history.
-    let is_enough = |own: &Block, restore: &Restore| {
-        let Height(height) = own.height;
-        (1..=restore.until()).contains(&height)
-            && (height > restore.target() || (height == restore.target() && has_history))
-    };
-    if let Some(own) = own.as_ref().filter(|own| is_enough(own, &restore)) {
-        restore.extent.follow_links(bucket, chain, None, |_, _| Ok(())).await?;
-        if is_enough(own, &restore) {
+
+    let mut restore = Restore::begin(bucket, genesis, restarts, &folders, options, progress).await?;
+    if let Some(own) = own.as_ref().filter(|own| restore.is_satisfied_by(own, has_history)) {
+        // The links may show that the chain is longer than the names of the objects do.
+        restore.extent.follow_links(bucket, genesis, restarts, None, |_, _| Ok(())).await?;
+        if restore.is_satisfied_by(own, has_history) {
             return Ok(Recovery::Kept(own.clone()));
         }
     }
+
     let restored = restore.build().await?;
     if has_history && own.as_ref() == Some(&restored.last) {
         folders.remove_restoring()?;
         return Ok(Recovery::Kept(restored.last));
     }
-    let previous = if own.as_ref() == Some(&genesis) { None } else { folders.reset(false)? };
-    folders.finish_restoring(&genesis)?;
+
+    let previous = if own.as_ref() == Some(&genesis_block) { None } else { folders.reset(false)? };
+    folders.finish_restoring(&genesis_block)?;
     Ok(Recovery::Restored(restored, previous))
 }
 
-/// The height after which a stopped node keeps the blocks, and its last block. `None` if its database is corrupt or
-/// contradicts a restart.
+/// The blocks that a stopped node keeps.
+struct StoredChain {
+    /// The height after which they begin.
+    base_height: u64,
+    last: Block,
+}
+
+/// Returns `None` if the node's database is corrupt or contradicts a restart.
 fn stored_chain(
     folders: &DatabaseFolders,
-    (genesis, restarts): (&LoadedGenesis, &PinnedRestarts),
-) -> Result<Option<(u64, Block)>, StorageError> {
+    genesis: &LoadedGenesis,
+    restarts: &PinnedRestarts,
+) -> Result<Option<StoredChain>, StorageError> {
     if !folders.database().exists() {
-        return Ok(Some((0, genesis.block())));
+        return Ok(Some(StoredChain { base_height: 0, last: genesis.block() }));
     }
-    let read = || {
-        let database = Database::open_read_only(&folders.database())?;
-        let blocks = BlockStore::open(database.clone(), genesis.block())?;
-        let Some(last) = blocks.get(blocks.finalized().0)?.map(|stored| stored.block) else { return Ok(None) };
-        let is_discarded = restarts.check_blocks(&blocks).is_err() || has_missed_restart(&blocks, &last, restarts)?;
-        Ok((!is_discarded).then_some((LedgerReader::new(database).oldest()?.saturating_sub(1), last)))
-    };
-    match (folders.is_started() && !folders.is_marked_corrupt()).then(read) {
-        None | Some(Err(StorageError::Corrupt(_))) => Ok(None),
-        Some(last) => last,
+    if !folders.is_started() || folders.is_marked_corrupt() {
+        return Ok(None);
     }
+
+    match read_stored_chain(&folders.database(), genesis, restarts) {
+        Err(StorageError::Corrupt(_)) => Ok(None),
+        stored => stored,
+    }
+}
+
+fn read_stored_chain(
+    path: &Path,
+    genesis: &LoadedGenesis,
+    restarts: &PinnedRestarts,
+) -> Result<Option<StoredChain>, StorageError> {
+    let database = Database::open_read_only(path)?;
+    let blocks = BlockStore::open(database.clone(), genesis.block())?;
+    let Some(last) = blocks.get(blocks.finalized().0)?.map(|stored| stored.block) else { return Ok(None) };
+
+    let is_discarded = restarts.check_blocks(&blocks).is_err() || has_missed_restart(&blocks, &last, restarts)?;
+    let base_height = LedgerReader::new(database).oldest()?.saturating_sub(1);
+    Ok((!is_discarded).then_some(StoredChain { base_height, last }))
 }
 
 /// Whether the chain up to `last` has continued in epochs that a restart ends or skips. A database that begins with a
@@ -176,7 +195,8 @@ fn has_missed_restart(blocks: &BlockStore, last: &Block, restarts: &PinnedRestar
         let has_jumped_over = gap.contains(&ended)
             && restarts.consensus().beginning(ended).is_none()
             && blocks.links(Epoch(ended.0.saturating_sub(1)), 1)?.is_empty();
-        if has_skipped_link || has_jumped_over || (last.height > restart.block.height && last.epoch < restart.epoch) {
+        let has_continued_old_epoch = last.height > restart.block.height && last.epoch < restart.epoch;
+        if has_skipped_link || has_jumped_over || has_continued_old_epoch {
             return Ok(true);
         }
     }
@@ -196,7 +216,8 @@ struct Candidates {
 struct Restore<'a> {
     bucket: &'a Bucket,
     layout: Layout,
-    chain: (&'a LoadedGenesis, &'a PinnedRestarts),
+    genesis: &'a LoadedGenesis,
+    restarts: &'a PinnedRestarts,
     folders: &'a DatabaseFolders,
     options: RestoreOptions,
     progress: &'a mut dyn FnMut(String),
@@ -210,7 +231,8 @@ struct Restore<'a> {
 impl<'a> Restore<'a> {
     async fn begin(
         bucket: &'a Bucket,
-        chain @ (genesis, restarts): (&'a LoadedGenesis, &'a PinnedRestarts),
+        genesis: &'a LoadedGenesis,
+        restarts: &'a PinnedRestarts,
         folders: &'a DatabaseFolders,
         options: RestoreOptions,
         progress: &'a mut dyn FnMut(String),
@@ -222,7 +244,19 @@ impl<'a> Restore<'a> {
             Some(until) => documents::warn_of_discarded_blocks(bucket, genesis, restarts, until).await,
             None => documents::require_all_restarts(bucket, genesis, restarts, extent.height).await?,
         }
-        Ok(Self { bucket, layout, chain, folders, options, progress, extent, lowest_end: None, defects: Vec::new() })
+
+        Ok(Self {
+            bucket,
+            layout,
+            genesis,
+            restarts,
+            folders,
+            options,
+            progress,
+            extent,
+            lowest_end: None,
+            defects: Vec::new(),
+        })
     }
 
     fn until(&self) -> u64 {
@@ -234,9 +268,18 @@ impl<'a> Restore<'a> {
         self.extent.height.min(self.until())
     }
 
+    /// Whether a database that ends with `own` makes this restore unnecessary.
+    fn is_satisfied_by(&self, own: &Block, has_history: bool) -> bool {
+        let Height(height) = own.height;
+        let is_allowed = (1..=self.until()).contains(&height);
+        // Blocks that the bucket lacks matter more than the history.
+        let reaches_target = height > self.target() || (height == self.target() && has_history);
+        is_allowed && reaches_target
+    }
+
     /// Completes the database in the staging directory. After a failure it stays there, unless it is corrupt.
     async fn build(mut self) -> Result<Restored, BackupError> {
-        let staging = Staging::open(&self.folders.restoring(), self.chain.1.domain())?;
+        let staging = Staging::open(&self.folders.restoring(), self.restarts.domain())?;
         let restored = self.fill(&staging).await;
         if matches!(restored, Err(BackupError::Storage(StorageError::Corrupt(_)))) {
             staging.clear()?;
@@ -247,11 +290,14 @@ impl<'a> Restore<'a> {
     async fn fill(&mut self, staging: &Staging) -> Result<Restored, BackupError> {
         let (database, snapshot_epoch) = self.first_state(staging).await?;
         self.defects.extend(self.extent.link_defect.take().filter(|_| self.extent.height <= self.until()));
-        let mut replay = Replay::open(database.clone(), self.chain, snapshot_epoch)?;
+
+        let mut replay = Replay::open(database.clone(), self.genesis, self.restarts, snapshot_epoch)?;
         let stop = replay_blocks(self.bucket, self.layout, &mut replay, self.until(), self.progress).await?;
         let last = self.require_complete(&replay, stop)?;
+
         staging.retain_chunks(&[])?;
-        let (oldest, store) = (LedgerReader::new(database.clone()).oldest()?, staging.snapshots()?);
+        let oldest = LedgerReader::new(database.clone()).oldest()?;
+        let store = staging.snapshots()?;
         for proven in replay.proven.iter().flatten().filter(|proven| proven.cutoff.0 >= oldest) {
             (self.progress)(format!("creating the snapshot at height {} for peers", proven.cutoff));
             if store.make(&database, proven.cutoff.0, 0)? != proven.root {
@@ -259,32 +305,38 @@ impl<'a> Restore<'a> {
                 return Err(StorageError::Corrupt(what).into());
             }
         }
+
         database.sync()?;
-        let (snapshot_height, defects) = (oldest.saturating_sub(1), std::mem::take(&mut self.defects));
+        let snapshot_height = oldest.saturating_sub(1);
+        let defects = std::mem::take(&mut self.defects);
         Ok(Restored { last, snapshot_height, transactions: replay.transactions, defects })
     }
 
     /// Prepares the most advanced state that the options allow: that of an earlier run, a snapshot or the genesis. For
     /// a snapshot, also returns the epoch of its cut-off.
     async fn first_state(&mut self, staging: &Staging) -> Result<(Database, Option<Epoch>), BackupError> {
-        let genesis = self.chain.0.block();
+        let genesis = self.genesis.block();
         let highest = self.options.from.highest();
         let staged = staging.heights(genesis.clone())?;
         let staged = staged.filter(|staged| *staged.start() <= highest && *staged.end() <= self.until());
-        let (mut remaining, mut count) = (Some(highest.min(self.target())), 1);
+
+        let mut remaining = Some(highest.min(self.target()));
+        let mut count = 1;
         while let Some(highest) = remaining {
             let mut links = VerifiedLinks::new(self.folders.restoring().join("links"));
             let Candidates { proven: candidates, gap, older } = self.candidates(highest, count, &mut links).await?;
-            (remaining, count) = (older, CANDIDATES_MAX.min(4 * count));
+            remaining = older;
+            count = CANDIDATES_MAX.min(4 * count);
             for proven in candidates.iter().rev() {
                 if staged.as_ref().is_some_and(|staged| staged.contains(&proven.cutoff.0)) {
                     return Ok((staging.database()?, None));
                 }
-                match tolerating_damage(staging.download((self.bucket, self.layout), proven, self.progress).await)? {
+                let downloaded = staging.download(self.bucket, self.layout, proven, self.progress).await;
+                match tolerating_damage(downloaded)? {
                     Ok(hashes) => {
                         let database = staging.import(proven.cutoff.0, &hashes, self.progress).await?;
                         let blocks = BlockStore::open(database.clone(), genesis)?;
-                        links.store((&database, &blocks), &gap, proven.epoch.epoch())?;
+                        links.store(&database, &blocks, &gap, proven.epoch.epoch())?;
                         return Ok((database, Some(proven.epoch.epoch())));
                     }
                     Err(error) if planted::is(Bug::NewestSnapshotOnly) => return Err(error),
@@ -295,8 +347,10 @@ impl<'a> Restore<'a> {
                 }
             }
         }
+
         // The snapshot of an earlier run may have expired since, but with `until`, it may also be too new.
-        if !staged.is_some_and(|staged| *staged.start() == 0 || self.options.until.is_none()) {
+        let can_resume = staged.is_some_and(|staged| *staged.start() == 0 || self.options.until.is_none());
+        if !can_resume {
             staging.clear()?;
         }
         Ok((staging.database()?, None))
@@ -309,24 +363,32 @@ impl<'a> Restore<'a> {
         count: usize,
         links: &mut VerifiedLinks,
     ) -> Result<Candidates, BackupError> {
-        let (mut snapshots, mut listed) = (catalog::snapshots(self.bucket, self.layout, highest), Vec::new());
+        let mut snapshots = catalog::snapshots(self.bucket, self.layout, highest);
+        let mut listed: Vec<(Height, _)> = Vec::new();
         let mut older = snapshots.next().await?;
-        // Snapshots at one height stay together.
-        while let Some(next) = older.filter(|next| {
-            listed.len() < count || listed.last().is_some_and(|(cutoff, _): &(Height, _)| cutoff.0 == next.cutoff)
-        }) {
+        while let Some(next) = older {
+            // Snapshots at one height stay together.
+            let has_same_height = listed.last().is_some_and(|(cutoff, _)| cutoff.0 == next.cutoff);
+            if listed.len() >= count && !has_same_height {
+                break;
+            }
             listed.push((Height(next.cutoff), next.root));
             older = snapshots.next().await?;
         }
-        let (mut candidates, mut provable) = (Vec::new(), 0);
-        let oldest = listed.last().map_or(0, |(cutoff, _)| cutoff.0 / self.chain.0.genesis.parameters.epoch_blocks);
-        let walked = self.extent.follow_links(self.bucket, self.chain, Some(Epoch(oldest)), |link, proven| {
-            (self.progress)(format!("verified the validators of epoch {}", link.block.epoch));
-            provable = link.block.height.0;
-            candidates.extend(proven.filter(|proven| listed.contains(&(proven.cutoff, proven.root))));
-            Ok(links.push(link)?)
-        });
+
+        let mut candidates = Vec::new();
+        let mut provable = 0;
+        let oldest =
+            Epoch(listed.last().map_or(0, |(cutoff, _)| cutoff.0 / self.genesis.genesis.parameters.epoch_blocks));
+        let walked =
+            self.extent.follow_links(self.bucket, self.genesis, self.restarts, Some(oldest), |link, proven| {
+                (self.progress)(format!("verified the validators of epoch {}", link.block.epoch));
+                provable = link.block.height.0;
+                candidates.extend(proven.filter(|proven| listed.contains(&(proven.cutoff, proven.root))));
+                Ok(links.push(link)?)
+            });
         let gap = walked.await?.gap();
+
         // The restored node needs a block beyond a snapshot's proof to serve that snapshot after a restart.
         let too_new = candidates.split_off(candidates.partition_point(|proven| proven.named_at.0 < self.target()));
         self.lowest_end = too_new.first().map(|proven| proven.named_at.0 + 1).or(self.lowest_end);
@@ -335,7 +397,8 @@ impl<'a> Restore<'a> {
 
     /// Returns the last block, unless the replay has stopped short.
     fn require_complete(&self, replay: &Replay, stop: Stop) -> Result<Block, BackupError> {
-        let (next, last) = (replay.next(), replay.last.clone().filter(|last| last.height > Height(0)));
+        let next = replay.next();
+        let last = replay.last.clone().filter(|last| last.height > Height(0));
         let directory = self.bucket.url(&self.layout.epoch(replay.domain(), replay.epoch()));
         let cause = match stop {
             Stop::Rejected(error) => error.to_string(),
@@ -347,7 +410,16 @@ impl<'a> Restore<'a> {
                 return last.ok_or_else(none);
             }
         };
-        let remedy = match (next, self.options.from) {
+
+        let defect = self.defects.first().map(|defect| format!("{defect}; ")).unwrap_or_default();
+        let height = self.extent.height;
+        let remedy = self.remedy(next);
+        Err(BackupError::Incomplete(format!("{defect}{cause}, but the chain reached height {height}; {remedy}")))
+    }
+
+    /// What the user can do if the replay cannot apply the block at height `next`.
+    fn remedy(&self, next: u64) -> String {
+        match (next, self.options.from) {
             (1, RestorePoint::Snapshot) => {
                 let limit = self.lowest_end.map(|end| format!(" for a restore that ends below height {end}"));
                 format!(
@@ -358,9 +430,6 @@ impl<'a> Restore<'a> {
             (1, _) => "it can be restored only from a snapshot (--from snapshot)".to_owned(),
             (_, RestorePoint::Snapshot) => format!("to discard the later blocks, pass --until {}", next - 1),
             _ => format!("try --from snapshot, or to discard the later blocks, pass --until {}", next - 1),
-        };
-        let defect = self.defects.first().map(|defect| format!("{defect}; ")).unwrap_or_default();
-        let height = self.extent.height;
-        Err(BackupError::Incomplete(format!("{defect}{cause}, but the chain reached height {height}; {remedy}")))
+        }
     }
 }

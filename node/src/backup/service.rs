@@ -54,6 +54,7 @@ pub fn register_metrics(registry: &Registry, status: &StatusHandle) -> Result<In
         let read = Box::new(move || read(status.current().backup.unwrap_or_default()));
         registry.register(Box::new(PullingGauge::new(name, help, read)?))
     };
+
     gauge(
         "bizra_backup_height",
         "Height of the last block that the backup can restore. Only a node that writes a backup has these metrics.",
@@ -77,6 +78,7 @@ pub fn register_metrics(registry: &Registry, status: &StatusHandle) -> Result<In
             Duration::from_millis(now_milliseconds().saturating_sub(since)).as_secs_f64()
         }),
     )?;
+
     let failures = IntCounter::new("bizra_backup_failures_total", "Failed attempts to write or check the backup.")?;
     registry.register(Box::new(failures.clone()))?;
     Ok(failures)
@@ -114,16 +116,19 @@ impl Drop for BackupService {
 
 async fn run(setup: BackupSetup, stopped: oneshot::Receiver<()>) {
     let BackupSetup { settings, source, is_archive, history, status, failures } = setup;
-    let (BackupSettings { bucket, owner_seed }, node) = (settings, status.clone());
+    let BackupSettings { bucket, owner_seed } = settings;
+    let node = status.clone();
     let connect = Box::new(move || Bucket::open(&bucket));
     let is_in_sync = Box::new(move || node.current().sync_state() == SyncState::InSync);
     let writer =
         Writer::new(source, WriterSetup { connect, limits: Limits::default(), owner_seed, is_archive, is_in_sync });
+
     let publish = || {
         history.set_uploaded_height(writer.prunable_height());
         failures.inc_by(writer.failures().saturating_sub(failures.get()));
         status.update(|status| status.backup = Some(writer.status()));
     };
+
     tokio::select! {
         _ = stopped => {}
         () = writer.run() => {}

@@ -103,6 +103,7 @@ impl BucketSettings {
             let shown = if url.contains(['@', '?']) { "the value".to_owned() } else { format!("{url:?}") };
             BackupError::Settings(format!("{shown} is not a bucket URL; {what}"))
         };
+
         let cloud = match (scheme, name.is_empty()) {
             ("s3", false) => Some(Cloud::Aws),
             ("gs", false) => Some(Cloud::Google),
@@ -114,9 +115,11 @@ impl BucketSettings {
                 ));
             }
         };
+
         if !name.chars().all(|character| character.is_ascii_alphanumeric() || "-._%@".contains(character)) {
             return Err(invalid("the bucket name is invalid (the endpoint and the credentials are separate settings)"));
         }
+
         let prefix = object_store::path::Path::parse(prefix)
             .map_err(|_| invalid("the prefix has an empty segment, a relative segment or a control character"))?;
         let prefix = if prefix.as_ref().is_empty() { String::new() } else { format!("{prefix}/") };
@@ -140,12 +143,14 @@ impl BucketSettings {
             }
             Ok::<(), BackupError>(())
         };
+
         for (name, value) in environment {
             let name = name.to_string_lossy().into_owned();
             if name.to_ascii_lowercase().starts_with(cloud.prefix()) || name.eq_ignore_ascii_case(CA) {
                 add(name, &|| value.clone().into_string().map_err(|_| std::io::Error::other("it is not UTF-8")))?;
             }
         }
+
         if let Some(directory) = &self.directory {
             let failed = |error| {
                 BackupError::Settings(format!("cannot read the bucket's settings in {}: {error}", directory.display()))
@@ -159,6 +164,7 @@ impl BucketSettings {
                 }
             }
         }
+
         values.known.extend(found.into_values().filter(|(_, setting)| !setting.value.is_empty()));
         values.unknown.sort_unstable();
         values.unknown.dedup();

@@ -22,7 +22,8 @@ pub(super) fn decode_manifest(content: &[u8]) -> Option<Vec<Digest>> {
 
 /// Returns the hashes of the chunks of the snapshot with this root.
 pub(super) async fn read_manifest(
-    (bucket, layout): (&Bucket, Layout),
+    bucket: &Bucket,
+    layout: Layout,
     cutoff: u64,
     root: Digest,
 ) -> Result<Vec<Digest>, BackupError> {

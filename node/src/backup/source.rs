@@ -97,7 +97,8 @@ impl BackupSource {
 
     /// The epochs from `first` to that of the executed block at `height`, each with its last height up to there.
     pub(super) fn epochs(&self, first: Epoch, height: u64) -> impl Iterator<Item = Result<(Epoch, u64), StorageError>> {
-        let (restarts, mut next) = (self.restarts.consensus(), Some(first));
+        let restarts = self.restarts.consensus();
+        let mut next = Some(first);
         std::iter::from_fn(move || {
             let epoch = next.take()?;
             Some(self.link(epoch).map(|link| {

@@ -30,7 +30,8 @@ impl Staging {
     pub(super) fn open(path: &Path, domain: Digest) -> Result<Self, StorageError> {
         let staging = Self { folders: DatabaseFolders::new(path), chunks: path.join("chunks") };
         fs::create_dir_all(&staging.chunks).map_err(cannot("create", path))?;
-        let (note, domain) = (path.join("options"), domain.to_string());
+        let note = path.join("options");
+        let domain = domain.to_string();
         if !fs::read_to_string(&note).is_ok_and(|earlier| earlier.starts_with(&domain)) {
             staging.clear()?;
             fs::write(&note, domain).map_err(cannot("write", &note))?;
@@ -56,18 +57,24 @@ impl Staging {
         if !self.folders.is_started() {
             return Ok(None);
         }
-        let read = || -> Result<_, StorageError> {
-            let database = self.database()?;
-            let last = BlockStore::open(database.clone(), genesis)?.finalized().0.0;
-            (last > 0).then(|| Ok(LedgerReader::new(database).oldest()?.saturating_sub(1)..=last)).transpose()
-        };
-        match read() {
+        match self.read_heights(genesis) {
             // The database is not synced until it is complete.
             Err(StorageError::Corrupt(_)) => Ok(None),
             // An interrupted installation has taken the snapshot away, without which no peer could join.
             Ok(Some(heights)) if *heights.start() > 0 && !self.folders.snapshots().exists() => Ok(None),
             heights => heights,
         }
+    }
+
+    fn read_heights(&self, genesis: Block) -> Result<Option<RangeInclusive<u64>>, StorageError> {
+        let database = self.database()?;
+        let last = BlockStore::open(database.clone(), genesis)?.finalized().0.0;
+        if last == 0 {
+            return Ok(None);
+        }
+
+        let first = LedgerReader::new(database).oldest()?.saturating_sub(1);
+        Ok(Some(first..=last))
     }
 
     fn chunk_file(&self, hash: Digest) -> PathBuf {
@@ -89,12 +96,14 @@ impl Staging {
     /// Downloads the chunks of a snapshot that are not here yet, and returns the hashes of all.
     pub(super) async fn download(
         &self,
-        (bucket, layout): (&Bucket, Layout),
+        bucket: &Bucket,
+        layout: Layout,
         proven: &Proven,
         progress: &mut dyn FnMut(String),
     ) -> Result<Vec<Digest>, BackupError> {
         let cutoff = proven.cutoff.0;
-        let hashes = read_manifest((bucket, layout), cutoff, proven.root).await?;
+        let hashes = read_manifest(bucket, layout, cutoff, proven.root).await?;
+
         // A missing chunk should not cost the download of the others, or the chunks of an older snapshot.
         let listed = bucket.objects(&layout.chunks(cutoff)).await?;
         let wanted = hashes.iter().filter(|hash| self.chunk(**hash).is_none());
@@ -103,6 +112,7 @@ impl Staging {
         if let Some((path, _)) = wanted.iter().find(|(path, _)| is_missing(path)) {
             return Err(bucket.invalid(path, "is missing"));
         }
+
         self.retain_chunks(&hashes)?;
         let mut count = hashes.len() - wanted.len();
         let get = async |(path, hash): (String, Digest)| (read_chunk(bucket, &path, hash).await, self.chunk_file(hash));
@@ -123,8 +133,10 @@ impl Staging {
         progress: &mut dyn FnMut(String),
     ) -> Result<Database, StorageError> {
         self.clear()?;
-        let (database, store) = (self.database()?, self.snapshots()?);
+        let database = self.database()?;
+        let store = self.snapshots()?;
         let mut copy = store.begin(cutoff)?;
+
         for (index, hash) in hashes.iter().enumerate() {
             let changed = || StorageError::Failed(format!("{} changed on disk", self.chunk_file(*hash).display()));
             let chunk = self.chunk(*hash).ok_or_else(changed)?;
@@ -139,6 +151,7 @@ impl Staging {
             // This lets a signal end the command.
             tokio::task::yield_now().await;
         }
+
         copy.finish()?;
         seal_snapshot(&database, cutoff)?;
         Ok(database)

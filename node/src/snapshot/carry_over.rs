@@ -11,46 +11,56 @@ use crate::storage::{Database, StorageError};
 
 /// Copies the votes and evidence that only this node may have seen. An unreadable database is skipped.
 pub(super) fn votes(from: &Path, to: &Path, genesis: &Block) {
-    let copy = || -> Result<usize, StorageError> {
-        let old = BlockStore::open(Database::open_read_only(from)?, genesis.clone())?;
-        let database = Database::open(to)?;
-        let new = BlockStore::open(database.clone(), genesis.clone())?;
-        let (votes, evidence) = (old.highest_votes()?, old.evidence()?);
-        let mut writes = database.writes();
-        for (key, vote) in &votes {
-            new.put_vote(&mut writes, *key, vote)?;
-        }
-        for (key, equivocation) in &evidence {
-            new.put_evidence(&mut writes, *key, &equivocation.first, &equivocation.second)?;
-        }
-        writes.commit_synced()?;
-        Ok(votes.len() + evidence.len())
-    };
-    match copy() {
+    match copy_votes(from, to, genesis) {
         Ok(count) => tracing::info!(count, "copied votes and evidence from the old database"),
         Err(error) => tracing::warn!(%error, "cannot read the old database; the peer votes that it recorded are lost"),
     }
+}
+
+/// Returns the number of votes and pieces of evidence that it has copied.
+fn copy_votes(from: &Path, to: &Path, genesis: &Block) -> Result<usize, StorageError> {
+    let old = BlockStore::open(Database::open_read_only(from)?, genesis.clone())?;
+    let database = Database::open(to)?;
+    let new = BlockStore::open(database.clone(), genesis.clone())?;
+    let votes = old.highest_votes()?;
+    let evidence = old.evidence()?;
+
+    let mut writes = database.writes();
+    for (key, vote) in &votes {
+        new.put_vote(&mut writes, *key, vote)?;
+    }
+    for (key, equivocation) in &evidence {
+        new.put_evidence(&mut writes, *key, &equivocation.first, &equivocation.second)?;
+    }
+    writes.commit_synced()?;
+    Ok(votes.len() + evidence.len())
 }
 
 /// Copies the blocks that `to` has not executed, and the proposals, certificates and batches that are not final yet.
 /// The node executes these blocks when it starts, as it does after a crash. Fails without a change unless `to` then has
 /// every block of `from`.
 pub(super) fn tail(from: &Path, to: &Path, genesis: &Block) -> Result<(), StorageError> {
-    let (source, database) = (Database::open_read_only(from)?, Database::open(to)?);
+    let source = Database::open_read_only(from)?;
+    let database = Database::open(to)?;
     let old = BlockStore::open(source.clone(), genesis.clone())?;
     let new = BlockStore::open(database.clone(), genesis.clone())?;
-    let (executed, (last, _)) = (LedgerReader::new(database.clone()).totals()?.height, old.finalized());
+
+    let executed = LedgerReader::new(database.clone()).totals()?.height;
+    let (last, _) = old.finalized();
     let diverged = || StorageError::Failed(format!("the node's blocks do not continue replayed block {executed}"));
     let block = |height| old.get(height)?.map(|stored| stored.block).ok_or_else(diverged);
     let (height, digest) = new.finalized();
     if block(height)?.digest() != digest || LedgerReader::new(source).oldest()? > executed + 1 {
         return Err(diverged());
     }
+
     // Consensus starts in the epoch of the last block, whose validators the executed state must know.
     if last.0 > executed && block(Height(executed + 1))?.epoch != block(last)?.epoch {
         return Err(StorageError::Failed(format!("the node has begun another epoch since replayed block {executed}")));
     }
-    let (mut writes, mut run) = (database.writes(), Vec::new());
+
+    let mut writes = database.writes();
+    let mut run = Vec::new();
     for height in (executed + 1..=last.0).map(Height) {
         let block = block(height)?;
         for digest in &block.batches {
@@ -67,6 +77,7 @@ pub(super) fn tail(from: &Path, to: &Path, genesis: &Block) -> Result<(), Storag
     if !run.is_empty() {
         return Err(StorageError::Corrupt(format!("the finalization of block {last} is missing")));
     }
+
     for record in old.records()? {
         new.put_record(&mut writes, &record)?;
     }

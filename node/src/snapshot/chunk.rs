@@ -15,6 +15,9 @@ const VALUE_BYTES_MAX: usize = u16::MAX as usize;
 
 const VERSION: u8 = 1;
 
+/// The bytes of an item besides its key and value: the section number and the value's length.
+const ITEM_OVERHEAD_BYTES: usize = 3;
+
 const ROOT_DOMAIN: &[u8] = b"bizra/v1/snapshot\0";
 
 /// Why a chunk is invalid.
@@ -70,9 +73,10 @@ impl Chunker {
     pub fn push(&mut self, item: &SnapshotItem) -> Option<Vec<u8>> {
         let SnapshotItem { section, key, value } = item;
         debug_assert!(key.len() == section.key_bytes() && value.len() <= VALUE_BYTES_MAX);
-        let more = 3 + key.len() + value.len();
-        let full =
-            (!self.chunk.is_empty() && self.chunk.len() + more > self.limit).then(|| std::mem::take(&mut self.chunk));
+        let item_bytes = ITEM_OVERHEAD_BYTES + key.len() + value.len();
+        let is_full = !self.chunk.is_empty() && self.chunk.len() + item_bytes > self.limit;
+        let full = is_full.then(|| std::mem::take(&mut self.chunk));
+
         if self.chunk.is_empty() {
             self.chunk.reserve(self.limit);
             self.chunk.push(VERSION);

@@ -217,6 +217,7 @@ impl DatabaseFolders {
                 Err(error) => tracing::warn!(%error, "cannot install the replayed history; keeping the database"),
             }
         }
+
         if self.joined().exists() {
             self.remove_bootstrapping()?;
             if Database::exists(&self.database()) {
@@ -283,17 +284,20 @@ impl DatabaseFolders {
         if fs::read_to_string(&noted).is_ok_and(|before| before == order) {
             return Ok(ResetOutcome::Before);
         }
+
         let new = self.data_dir.join("reset-order.new");
         File::create(&new)
             .and_then(|mut file| file.write_all(order.as_bytes()).and_then(|()| file.sync_all()))
             .map_err(cannot("write", &new))?;
         self.rename(&new, &noted)?;
+
         if !self.database().exists() || (when == ResetWhen::FoundCorrupt && !self.is_marked_corrupt()) {
             return Ok(ResetOutcome::NotNeeded);
         }
         if keep == KeepAside::Permanently {
             return self.reset(false).map(|_| ResetOutcome::Now);
         }
+
         self.remove_derived()?;
         let aside = self.data_dir.join("database.set-aside");
         Self::remove(&aside)?;
@@ -312,6 +316,7 @@ impl DatabaseFolders {
     /// touched. Returns the database's new path, or `None` if it was removed or did not exist.
     pub fn reset(&self, remove: bool) -> Result<Option<PathBuf>, StorageError> {
         self.remove_derived()?;
+
         if remove {
             Self::remove(&self.database())?;
             return Ok(None);
@@ -319,6 +324,7 @@ impl DatabaseFolders {
         if !self.database().exists() {
             return Ok(None);
         }
+
         let free = (1_u32..).map(|number| self.data_dir.join(format!("database.old-{number}")));
         let Some(aside) = free.into_iter().find(|path| !path.exists()) else { return Ok(None) };
         self.rename(&self.database(), &aside)?;

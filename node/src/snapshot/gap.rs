@@ -22,14 +22,18 @@ const WARNING_INTERVAL_MILLIS: u64 = 600_000;
 /// Several threads may call this: each records a gap that covers all missing links.
 pub(crate) fn fill_gap(chain: &Chain, blocks: &BlockStore, links: &[Link]) -> Result<u64, StorageError> {
     let Some(gap) = blocks.link_gap()? else { return Ok(0) };
-    let (mut walk, mut writes, mut count) = (walk_at(chain, blocks, gap.start)?, blocks.database().writes(), 0);
+    let mut walk = walk_at(chain, blocks, gap.start)?;
+    let mut writes = blocks.database().writes();
+    let mut count = 0;
     for link in links {
-        if link.block.epoch == walk.current().epoch() && gap.contains(&link.block.epoch) && walk.advance(link).is_ok() {
+        let is_next_missing = link.block.epoch == walk.current().epoch() && gap.contains(&link.block.epoch);
+        if is_next_missing && walk.advance(link).is_ok() {
             blocks.put_link(&mut writes, link)?;
             walk.pass_restarts().map_err(corrupt)?;
             count += 1;
         }
     }
+
     if count > 0 {
         let remaining = walk.current().epoch()..gap.end;
         blocks.put_link_gap(&mut writes, &remaining)?;
@@ -74,7 +78,8 @@ pub(super) struct GapFiller {
 
 impl GapFiller {
     pub(super) fn new(chain: Chain, blocks: BlockStore) -> Self {
-        let (request_due, warning_due) = (Millis(0), Millis(WARNING_INTERVAL_MILLIS));
+        let request_due = Millis(0);
+        let warning_due = Millis(WARNING_INTERVAL_MILLIS);
         Self { chain, blocks, asked: None, source: None, turn: 0, request_due, warning_due, is_done: false }
     }
 
@@ -97,6 +102,7 @@ impl GapFiller {
             self.is_done = true;
             return Ok(None);
         };
+
         if now >= self.warning_due {
             self.warning_due = now.plus(WARNING_INTERVAL_MILLIS);
             tracing::warn!(
@@ -105,9 +111,11 @@ impl GapFiller {
                 gap.start
             );
         }
+
         self.turn = self.turn.wrapping_add(1);
         let peer = source.or_else(|| connected.get(self.turn.checked_rem(connected.len())?).copied());
-        (self.asked, self.request_due) = (peer.map(|peer| (peer, gap.start)), now.plus(RESPONSE_TIMEOUT_MILLIS));
+        self.asked = peer.map(|peer| (peer, gap.start));
+        self.request_due = now.plus(RESPONSE_TIMEOUT_MILLIS);
         Ok(peer.map(|peer| (peer, PeerMessage::FetchBoundaries(gap.start))))
     }
 
@@ -117,6 +125,7 @@ impl GapFiller {
         if self.asked.take_if(|asked| *asked == (from, *epoch)).is_none() {
             return Ok(());
         }
+
         let count = fill_gap(&self.chain, &self.blocks, links)?;
         if count > 0 {
             self.warning_due = now.plus(WARNING_INTERVAL_MILLIS);

@@ -135,7 +135,14 @@ impl Fetching {
     /// True if waiting is unlikely to help, so that the node should search for a newer snapshot.
     fn is_stalled(&self, connected: &[PeerId]) -> bool {
         let all_refused = !connected.is_empty() && connected.iter().all(|peer| self.lacking_manifest.contains(peer));
-        self.manifest.is_empty() && all_refused || self.stalled_millis > STALL_TIMEOUT_MILLIS
+        (self.manifest.is_empty() && all_refused) || self.stalled_millis > STALL_TIMEOUT_MILLIS
+    }
+
+    /// True if the peers, whose oldest heights are in `agreed`, may still have what this download lacks.
+    fn can_be_completed(&self, agreed: &BTreeMap<PeerId, Height>) -> bool {
+        // A complete download lacks only the block at its cut-off, which peers keep longer than the snapshot.
+        let is_served = self.sealed || !self.refused;
+        is_served && agreed.values().all(|oldest| *oldest <= self.cutoff)
     }
 }
 
@@ -285,12 +292,16 @@ impl Joiner {
         let behind = status.network.0.saturating_sub(status.executed.0);
         // The first check may have reached only peers that are empty too.
         let is_stranded = status.executed == Height(0) && status.is_next_block_lost;
-        let first = self.policy.empty && (!self.checked || is_stranded);
-        let far = behind > self.chain.epoch_blocks.min(self.policy.behind_blocks) || status.is_next_block_lost;
+        let is_first_check = self.policy.empty && (!self.checked || is_stranded);
+        let is_far_behind =
+            behind > self.chain.epoch_blocks.min(self.policy.behind_blocks) || status.is_next_block_lost;
+
         // A proven snapshot is at least an epoch old, so a node that seems current sooner has not heard its peers yet.
-        self.policy.installed.take_if(|cutoff| !far && status.executed.0 > cutoff.0 + self.chain.epoch_blocks);
-        let far = far && !self.policy.archive;
-        if first || far {
+        self.policy
+            .installed
+            .take_if(|cutoff| !is_far_behind && status.executed.0 > cutoff.0 + self.chain.epoch_blocks);
+
+        if is_first_check || (is_far_behind && !self.policy.archive) {
             self.phase = Phase::Walking(Walking::default());
         } else {
             self.phase = Phase::Idle(now.plus(CHECK_INTERVAL_MILLIS));
@@ -308,25 +319,27 @@ impl Joiner {
         let is_first_join = self.policy.empty && (!self.checked || self.stalled.is_some());
         self.checked = true;
         let Some(Proven { cutoff, root, epoch, boundary, .. }) = self.proven.clone() else { return Ok(()) };
+
         let ahead = cutoff.0.saturating_sub(status.executed.0);
         // Range sync cannot help if all peers have pruned the next block.
-        let forgotten = status.is_next_block_lost || agreed.values().all(|oldest| *oldest > status.executed.next());
-        // A complete download lacks only the block at its cut-off, which peers keep longer than the snapshot.
-        let stalled = self.stalled.take().filter(|stalled| {
-            let is_served = stalled.sealed || !stalled.refused;
-            stalled.cutoff == cutoff || is_served && agreed.values().all(|oldest| *oldest <= stalled.cutoff)
-        });
+        let is_next_block_pruned =
+            status.is_next_block_lost || agreed.values().all(|oldest| *oldest > status.executed.next());
+
+        let stalled =
+            self.stalled.take().filter(|stalled| stalled.cutoff == cutoff || stalled.can_be_completed(agreed));
         if let Some(stalled) = stalled {
             let resumed = Fetching { lacking_manifest: BTreeSet::new(), stalled_millis: 0, ticked: now, ..*stalled };
             self.phase = Phase::Fetching(Box::new(resumed));
             return Ok(());
         }
+
         let prefers_blocks = ahead < self.policy.behind_blocks
             || self.policy.installed.is_some()
-            || self.policy.writes_backup && !is_first_join;
-        if ahead == 0 || (prefers_blocks && !forgotten) {
+            || (self.policy.writes_backup && !is_first_join);
+        if ahead == 0 || (prefers_blocks && !is_next_block_pruned) {
             return self.folders.remove_joining();
         }
+
         let (database, resumed) = self.open_joining(cutoff, root)?;
         tracing::info!(
             height = cutoff.0, executed = %status.executed, %root, resumed,
@@ -368,6 +381,7 @@ impl Joiner {
                 Err(error) => return Err(error),
             }
         }
+
         self.folders.remove_joining()?;
         let database = Database::open(&path)?;
         let mut writes = database.writes();
@@ -390,16 +404,20 @@ impl Joiner {
             }
             return;
         }
+
         if fetching.asked.is_some_and(|(_, due)| now < due) {
             return;
         }
+
         let message =
             if fetching.sealed { PeerMessage::FetchRange(cutoff) } else { PeerMessage::FetchManifest(cutoff) };
         fetching.pages = Vec::new();
         if let Some((silent, _)) = fetching.asked.take() {
             self.pause(silent, now.plus(EMPTY_PAUSE_MILLIS));
         }
-        if let (Some(peer), Phase::Fetching(fetching)) = (self.choose(now, connected, |_| true), &mut self.phase) {
+
+        let Some(peer) = self.choose(now, connected, |_| true) else { return };
+        if let Phase::Fetching(fetching) = &mut self.phase {
             fetching.asked = Some((peer, now.plus(RESPONSE_TIMEOUT_MILLIS)));
             self.sends.push((peer, message));
         }
@@ -428,6 +446,7 @@ impl Joiner {
         if fetching.cutoff != cutoff || fetching.asked.take_if(|(peer, _)| *peer == from).is_none() {
             return Ok(());
         }
+
         let mut hashes = std::mem::take(&mut fetching.pages);
         if page.is_empty() {
             fetching.refused = true;
@@ -435,6 +454,7 @@ impl Joiner {
             self.pause(from, now.plus(EMPTY_PAUSE_MILLIS));
             return Ok(());
         }
+
         hashes.extend(page);
         if snapshot_root(&hashes) != fetching.root {
             let pages = hashes.len() / MANIFEST_PAGE_CHUNKS;
@@ -449,6 +469,7 @@ impl Joiner {
             self.penalize(from, now, &"the manifest does not match the snapshot root in the boundary");
             return Ok(());
         }
+
         let mut missing = BTreeSet::new();
         for index in 0..hashes.len() as u32 {
             if fetching.database.get(Family::Ledger, &chunk_key(index))?.is_none() {
@@ -461,6 +482,7 @@ impl Joiner {
             missing = missing.len(),
             "received the snapshot manifest"
         );
+
         fetching.manifest = hashes;
         fetching.missing = missing;
         fetching.stalled_millis = 0;
@@ -479,6 +501,7 @@ impl Joiner {
         if fetching.cutoff != cutoff || !fetching.chunks.awaits(index, from.0) {
             return Ok(());
         }
+
         if fetching.manifest.get(index as usize) != Some(&chunk_hash(chunk)) {
             fetching.chunks.refused(now, index, from.0);
             if chunk.is_empty() {
@@ -489,10 +512,12 @@ impl Joiner {
             }
             return Ok(());
         }
+
         fetching.chunks.delivered(now, index, from.0, chunk.len());
         if !fetching.missing.contains(&index) {
             return Ok(());
         }
+
         // A quorum vouches for these bytes, so a decoding failure means a format that this build does not support.
         let items = decode_chunk(chunk).map_err(|error| {
             StorageError::Failed(format!("the snapshot cannot be used: {error}; use a newer binary"))
@@ -501,8 +526,10 @@ impl Joiner {
         put_items(&fetching.database, &mut writes, &items)?;
         writes.put(Family::Ledger, &chunk_key(index), &[])?;
         writes.commit_unsynced()?;
+
         fetching.missing.remove(&index);
-        (fetching.stalled_millis, fetching.refused) = (0, false);
+        fetching.stalled_millis = 0;
+        fetching.refused = false;
         tracing::debug!(height = cutoff.0, index, missing = fetching.missing.len(), "chunk stored");
         self.seal_if_complete(now)
     }
@@ -512,6 +539,7 @@ impl Joiner {
         if !fetching.missing.is_empty() || fetching.sealed {
             return Ok(());
         }
+
         let checkpoint = match seal_snapshot(&fetching.database, fetching.cutoff.0) {
             Err(StorageError::Corrupt(what)) => {
                 // Every chunk was valid on arrival, so the local disk has lost data since.
@@ -522,6 +550,7 @@ impl Joiner {
             }
             sealed => sealed?,
         };
+
         let named = fetching.boundary.checkpoint;
         if named.height == fetching.cutoff && named != checkpoint {
             return Err(StorageError::Failed(format!(
@@ -529,6 +558,7 @@ impl Joiner {
                 fetching.cutoff, checkpoint.state, fetching.boundary.height, named.state
             )));
         }
+
         tracing::info!(height = fetching.cutoff.0, state = %checkpoint.state, "snapshot downloaded and its commitment verified");
         fetching.sealed = true;
         fetching.stalled_millis = 0;
@@ -547,6 +577,7 @@ impl Joiner {
         if !fetching.sealed || fetching.asked.take_if(|(peer, _)| *peer == from).is_none() {
             return Ok(());
         }
+
         let Some(first) = blocks.first() else { return Ok(()) };
         let begins = recent_block(&fetching.database, fetching.cutoff.0)? == Some(first.digest());
         let headers = Headers { blocks: blocks.to_vec(), finalization: finalization.clone() };
@@ -558,6 +589,7 @@ impl Joiner {
             self.penalize(from, now, &"its blocks do not begin where the snapshot ends");
             return Ok(());
         }
+
         self.install(blocks, finalization)
     }
 
@@ -567,7 +599,7 @@ impl Joiner {
         let Fetching { database, cutoff, manifest, .. } = *fetching;
         {
             let store = BlockStore::open(database.clone(), self.chain.genesis.clone())?;
-            self.walked.store((&database, &store), &self.epochs.gap(), Epoch(u64::MAX))?;
+            self.walked.store(&database, &store, &self.epochs.gap(), Epoch(u64::MAX))?;
             let mut writes = database.writes();
             store.finalize(&mut writes, blocks, finalization)?;
             for index in 0..manifest.len() as u32 {
@@ -576,6 +608,7 @@ impl Joiner {
             writes.delete(Family::Ledger, TARGET_KEY)?;
             writes.commit_synced()?;
         }
+
         drop(database);
         self.folders.finish_joining()?;
         tracing::info!(height = cutoff.0, "database created from the snapshot; restarting on it");

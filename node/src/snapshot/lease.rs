@@ -34,7 +34,8 @@ impl Lease {
     /// that were added during it. It gets twice as long for that.
     pub(super) fn renewed(&self, now: Instant) -> Option<Instant> {
         let (first, last) = self.requests.filter(|_| !self.peers.is_empty())?;
-        (now < first + (DURATION_MIN + 3 * (last - first)).min(DURATION_MAX)).then_some(last)
+        let duration = (DURATION_MIN + 3 * (last - first)).min(DURATION_MAX);
+        (now < first + duration).then_some(last)
     }
 }
 

@@ -38,6 +38,7 @@ impl VerifiedLinks {
             fs::remove_file(&self.path).map_err(cannot("remove", &self.path))?;
             self.file.insert(file)
         };
+
         let link = link.encode();
         let record = [&(link.len() as u32).to_be_bytes()[..], &crc32fast::hash(&link).to_be_bytes(), &link].concat();
         file.write_all_at(&record, self.bytes).map_err(cannot("write", &self.path))?;
@@ -48,11 +49,13 @@ impl VerifiedLinks {
     /// Writes the links of the epochs before `end` and their gap to a database, without syncing it.
     pub(crate) fn store(
         &self,
-        (database, blocks): (&Database, &BlockStore),
+        database: &Database,
+        blocks: &BlockStore,
         gap: &Range<Epoch>,
         end: Epoch,
     ) -> Result<(), StorageError> {
-        let (mut writes, mut count) = (database.writes(), 0_usize);
+        let mut writes = database.writes();
+        let mut count = 0_usize;
         blocks.put_link_gap(&mut writes, gap)?;
         self.read(|link| {
             count += 1;
@@ -71,10 +74,12 @@ impl VerifiedLinks {
         file.rewind().map_err(failed)?;
         let mut records = BufReader::new(file).take(self.bytes);
         while records.limit() > 0 {
-            let (mut header, mut link) = ([[0; 4]; 2], Vec::new());
+            let mut header = [[0; 4]; 2];
+            let mut link = Vec::new();
             records.read_exact(header.as_flattened_mut()).map_err(failed)?;
             let [length, checksum] = header.map(u32::from_be_bytes);
             records.by_ref().take(length.into()).read_to_end(&mut link).map_err(failed)?;
+
             let link = Some(link).filter(|link| crc32fast::hash(link) == checksum);
             let link = link.and_then(|link| Link::decode(link.into()).ok());
             take(link.ok_or_else(|| StorageError::Failed(format!("{} changed on disk", self.path.display())))?)?;

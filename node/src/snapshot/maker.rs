@@ -53,10 +53,8 @@ impl SnapshotMaker {
     ) -> std::io::Result<Self> {
         let (wake, woken) = channel();
         let stopped = Arc::new(AtomicBool::new(false));
-        let stop = Arc::clone(&stopped);
-        let thread = crate::supervision::permanent_thread("snapshots", move || {
-            run((&database, &blocks), &store, (&made, &metrics), &woken, &stop);
-        })?;
+        let worker = Worker { database, blocks, store, made, metrics, stopped: Arc::clone(&stopped) };
+        let thread = crate::supervision::permanent_thread("snapshots", move || worker.run(&woken))?;
         Ok(Self { wake: Some(wake), stopped, thread: Some(thread) })
     }
 
@@ -80,62 +78,71 @@ impl Drop for SnapshotMaker {
     }
 }
 
-fn run(
-    source: (&Database, &BlockStore),
-    store: &SnapshotStore,
-    observers: (&SnapshotCallback, &SnapshotMetrics),
-    woken: &Receiver<()>,
-    stopped: &AtomicBool,
-) {
-    loop {
-        match make_missing(source, store, observers, stopped) {
-            Ok(()) => {}
-            Err(SnapshotError::Stopped) => return,
-            Err(error) => {
-                observers.1.failures.inc();
-                tracing::error!(%error, "cannot create a snapshot; without it this node cannot vote to end an epoch");
-            }
-        }
-        if woken.recv().is_err() {
-            return;
-        }
-        // One pass covers all cut-offs executed so far.
-        while woken.try_recv().is_ok() {}
-    }
+/// What the thread owns.
+struct Worker {
+    database: Database,
+    blocks: BlockStore,
+    store: SnapshotStore,
+    made: SnapshotCallback,
+    metrics: SnapshotMetrics,
+    stopped: Arc<AtomicBool>,
 }
 
-/// Creates the missing snapshots from the cut-off before the current epoch on, oldest first. The next boundary names
-/// the oldest one, and heights and cut-offs keep advancing while it is missing. Older snapshots are never requested.
-fn make_missing(
-    (database, blocks): (&Database, &BlockStore),
-    store: &SnapshotStore,
-    (made, metrics): (&SnapshotCallback, &SnapshotMetrics),
-    stopped: &AtomicBool,
-) -> Result<(), SnapshotError> {
-    let reader = LedgerReader::new(database.clone());
-    let epoch_blocks = reader.parameters()?.epoch_blocks;
-    let needed = epoch_blocks.saturating_mul(blocks.epoch()?.0);
-    let mut cutoffs = cutoffs_since(database, needed)?;
-    let oldest = reader.oldest()?;
-    cutoffs.retain(|cutoff| *cutoff >= oldest && store.root(*cutoff).is_none());
-    for cutoff in cutoffs.into_iter().rev() {
-        let (start, mut pauses) = (Instant::now(), 0);
-        let check_running = || if stopped.load(Ordering::Relaxed) { Err(SnapshotError::Stopped) } else { Ok(()) };
-        check_running()?;
-        let root = store.make_with(Chunker::default(), database, cutoff, needed, || {
-            if may_pause(pauses, reader.totals()?.height, cutoff.saturating_add(epoch_blocks)) {
-                std::thread::sleep(PAUSE);
-                pauses += 1;
+impl Worker {
+    fn run(&self, woken: &Receiver<()>) {
+        loop {
+            match self.make_missing() {
+                Ok(()) => {}
+                Err(SnapshotError::Stopped) => return,
+                Err(error) => {
+                    self.metrics.failures.inc();
+                    tracing::error!(%error, "cannot create a snapshot; without it this node cannot vote to end an epoch");
+                }
             }
-            check_running()
-        })?;
-        let chunks = store.manifest(cutoff).map_or(0, |manifest| manifest.hashes.len());
-        let milliseconds = start.elapsed().saturating_sub(PAUSE * pauses).as_millis() as u64;
-        tracing::info!(cutoff, %root, chunks, milliseconds, pauses, "snapshot created");
-        metrics.made_height.set(cutoff.cast_signed());
-        made();
+
+            if woken.recv().is_err() {
+                return;
+            }
+            // One pass covers all cut-offs executed so far.
+            while woken.try_recv().is_ok() {}
+        }
     }
-    Ok(())
+
+    fn check_running(&self) -> Result<(), SnapshotError> {
+        if self.stopped.load(Ordering::Relaxed) { Err(SnapshotError::Stopped) } else { Ok(()) }
+    }
+
+    /// Creates the missing snapshots from the cut-off before the current epoch on, oldest first. The next boundary
+    /// names the oldest one, and heights and cut-offs keep advancing while it is missing. Older snapshots are never
+    /// requested.
+    fn make_missing(&self) -> Result<(), SnapshotError> {
+        let reader = LedgerReader::new(self.database.clone());
+        let epoch_blocks = reader.parameters()?.epoch_blocks;
+        let needed = epoch_blocks.saturating_mul(self.blocks.epoch()?.0);
+        let mut cutoffs = cutoffs_since(&self.database, needed)?;
+        let oldest = reader.oldest()?;
+        cutoffs.retain(|cutoff| *cutoff >= oldest && self.store.root(*cutoff).is_none());
+
+        for cutoff in cutoffs.into_iter().rev() {
+            let start = Instant::now();
+            let mut pauses = 0;
+            self.check_running()?;
+            let root = self.store.make_with(Chunker::default(), &self.database, cutoff, needed, || {
+                if may_pause(pauses, reader.totals()?.height, cutoff.saturating_add(epoch_blocks)) {
+                    std::thread::sleep(PAUSE);
+                    pauses += 1;
+                }
+                self.check_running()
+            })?;
+
+            let chunks = self.store.manifest(cutoff).map_or(0, |manifest| manifest.hashes.len());
+            let milliseconds = start.elapsed().saturating_sub(PAUSE * pauses).as_millis() as u64;
+            tracing::info!(cutoff, %root, chunks, milliseconds, pauses, "snapshot created");
+            self.metrics.made_height.set(cutoff.cast_signed());
+            (self.made)();
+        }
+        Ok(())
+    }
 }
 
 fn may_pause(pauses: u32, executed: u64, next_cutoff: u64) -> bool {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use bizra_chain::Restarts;
 use bizra_chain::light::Link;
 use bizra_driver::wire::{BOUNDARIES_MAX, PeerMessage};
-use bizra_simplex::types::{Height, Millis};
+use bizra_simplex::types::{Epoch, Height, Millis};
 use tokio::sync::oneshot;
 
 use super::folders::DatabaseFolders;
@@ -125,7 +125,9 @@ impl SnapshotService {
     /// Updates the executed height of this node, the height of the network, and whether no peer keeps the next block.
     pub fn heights(&self, executed: Height, network: Height, is_next_block_lost: bool) {
         let mut shared = lock(&self.shared);
-        (shared.executed, shared.network, shared.is_next_block_lost) = (executed, network, is_next_block_lost);
+        shared.executed = executed;
+        shared.network = network;
+        shared.is_next_block_lost = is_next_block_lost;
     }
 
     /// Progress of the current join, if any.
@@ -153,6 +155,26 @@ struct PeerBudget {
     bytes: u64,
     refilled: Instant,
     waiting: VecDeque<PeerMessage>,
+}
+
+impl PeerBudget {
+    fn refill(&mut self, bytes_per_second: u64) {
+        let earned = self.refilled.elapsed().min(BURST).as_millis() as u64 * bytes_per_second / 1_000;
+        let most = bytes_per_second.saturating_mul(BURST.as_secs());
+        if earned > 0 {
+            self.bytes = self.bytes.saturating_add(earned).min(most);
+            self.refilled = Instant::now();
+        }
+    }
+
+    /// Pays for a response. An overdraft delays the next one.
+    fn charge(&mut self, cost_bytes: u64, bytes_per_second: u64) {
+        let overdraft = cost_bytes.saturating_sub(self.bytes);
+        self.bytes = self.bytes.saturating_sub(cost_bytes);
+        if overdraft > 0 {
+            self.refilled += Duration::from_millis(overdraft.saturating_mul(1_000) / bytes_per_second.max(1));
+        }
+    }
 }
 
 struct Worker {
@@ -202,19 +224,24 @@ impl Worker {
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return Ok(None),
             }
+
             self.serve()?;
             let status = self.sync_status();
             if let Some((to, message)) = self.gap_filler.tick(now, &status.connected)? {
                 self.setup.network.senders().request(to, message.encode());
             }
+
             let Some(joiner) = &mut self.joiner else { continue };
             joiner.tick(now, &status)?;
             for (to, message) in joiner.take_sends() {
                 self.setup.network.senders().request(to, message.encode());
             }
-            let (progress, wants_range) = (joiner.progress(), joiner.wants_range());
+
+            let progress = joiner.progress();
+            let wants_range = joiner.wants_range();
             let mut shared = lock(&self.shared);
-            (shared.progress, shared.wants_range) = (progress, wants_range);
+            shared.progress = progress;
+            shared.wants_range = wants_range;
             if joiner.is_done() {
                 return Ok(Some(()));
             }
@@ -256,29 +283,20 @@ impl Worker {
     /// Serves the requests that the peers' budgets allow. One response, itself bounded in size, may overdraw a budget.
     fn serve(&mut self) -> Result<(), StorageError> {
         let budget = self.setup.configuration.serve_bytes_per_second;
+
         let mut answers = Vec::new();
         for (peer, peer_budget) in &mut self.peer_budgets {
-            let earned = peer_budget.refilled.elapsed().min(BURST).as_millis() as u64 * budget / 1_000;
-            let most = budget.saturating_mul(BURST.as_secs());
-            if earned > 0 {
-                peer_budget.bytes = peer_budget.bytes.saturating_add(earned).min(most);
-                peer_budget.refilled = Instant::now();
-            }
+            peer_budget.refill(budget);
             while peer_budget.bytes > 0
                 && let Some(request) = peer_budget.waiting.pop_front()
             {
                 let Some(answer) = answer(&self.setup, *peer, &request)? else { continue };
                 let frame = answer.encode();
-                let cost = frame.len() as u64;
-                // An overdraft delays the next response.
-                let overdraft = cost.saturating_sub(peer_budget.bytes);
-                peer_budget.bytes = peer_budget.bytes.saturating_sub(cost);
-                if overdraft > 0 {
-                    peer_budget.refilled += Duration::from_millis(overdraft.saturating_mul(1_000) / budget.max(1));
-                }
+                peer_budget.charge(frame.len() as u64, budget);
                 answers.push((*peer, frame));
             }
         }
+
         let peers = self.setup.network.senders();
         for (peer, frame) in answers {
             peers.answer(peer, frame);
@@ -291,16 +309,7 @@ fn answer(setup: &SnapshotSetup, peer: PeerId, request: &PeerMessage) -> Result<
     Ok(match *request {
         PeerMessage::FetchBoundaries(first) => {
             let oldest = Height(LedgerReader::new(setup.database.clone()).oldest()?);
-            let (mut links, mut bytes) = (Vec::new(), 0);
-            for encoded in setup.blocks.links_across_gap(first, BOUNDARIES_MAX)? {
-                bytes += encoded.len();
-                if bytes > BOUNDARIES_BYTES_MAX && !links.is_empty() {
-                    break;
-                }
-                let link = Link::decode(encoded);
-                links.push(link.map_err(|error| StorageError::Corrupt(format!("a stored link: {error}")))?);
-            }
-            Some(PeerMessage::Boundaries(oldest, first, links))
+            Some(PeerMessage::Boundaries(oldest, first, links_from(&setup.blocks, first)?))
         }
         PeerMessage::FetchManifest(cutoff) => Some(PeerMessage::Manifest(cutoff, setup.store.page(cutoff.0, 0))),
         PeerMessage::FetchManifestPage(cutoff, page) => {
@@ -312,4 +321,19 @@ fn answer(setup: &SnapshotSetup, peer: PeerId, request: &PeerMessage) -> Result<
         }
         _ => None,
     })
+}
+
+/// The links from epoch `first` on that fit in one response.
+fn links_from(blocks: &BlockStore, first: Epoch) -> Result<Vec<Link>, StorageError> {
+    let mut links = Vec::new();
+    let mut bytes = 0;
+    for encoded in blocks.links_across_gap(first, BOUNDARIES_MAX)? {
+        bytes += encoded.len();
+        if bytes > BOUNDARIES_BYTES_MAX && !links.is_empty() {
+            break;
+        }
+        let link = Link::decode(encoded);
+        links.push(link.map_err(|error| StorageError::Corrupt(format!("a stored link: {error}")))?);
+    }
+    Ok(links)
 }

@@ -58,7 +58,7 @@ fn join_with(
         }
     }
     assert_eq!(joiner.progress().map(|progress| progress.height), Some((epochs - 1) * EPOCH_BLOCKS));
-    joiner.walked.store((&node.database, &node.blocks), &joiner.epochs.gap(), UNKNOWN_END).unwrap();
+    joiner.walked.store(&node.database, &node.blocks, &joiner.epochs.gap(), UNKNOWN_END).unwrap();
     assert_eq!(node.blocks.links(Epoch(epochs - recent), usize::MAX).unwrap().len() as u64, recent);
     (node, requests)
 }

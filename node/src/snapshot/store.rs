@@ -99,7 +99,8 @@ impl Manifest {
 
     fn decode(bytes: &[u8]) -> Option<Self> {
         let (entries, rest) = bytes.strip_prefix(&[MANIFEST_VERSION])?.as_chunks::<ENTRY_BYTES>();
-        let (mut hashes, mut offsets) = (Vec::with_capacity(entries.len()), vec![0]);
+        let mut hashes = Vec::with_capacity(entries.len());
+        let mut offsets = vec![0];
         for entry in entries {
             let (length, hash) = entry.split_first_chunk()?;
             offsets.push(offsets.last()? + u64::from(u32::from_be_bytes(*length)));
@@ -154,16 +155,19 @@ impl SnapshotStore {
         let room_bytes = Space::of(&self.folder)?.free_bytes / LEASED_FREE_COPIES;
         let mut kept = self.lock();
         let old = || kept.range(..needed).take(kept.len().saturating_sub(SNAPSHOTS_KEPT));
+
         let mut leases: Vec<(Instant, u64)> = old()
             .filter(|(_, kept)| kept.manifest.offsets.last() <= Some(&room_bytes))
             .filter_map(|(cutoff, kept)| Some((kept.lease.renewed(Instant::now())?, *cutoff)))
             .collect();
         leases.sort_unstable();
         let downloading: Vec<u64> = leases.into_iter().rev().map(|(_, cutoff)| cutoff).take(LEASED_MAX).collect();
+
         let removed: Vec<u64> =
             old().map(|(cutoff, _)| *cutoff).filter(|cutoff| !downloading.contains(cutoff)).collect();
         kept.retain(|cutoff, _| !removed.contains(cutoff));
         drop(kept);
+
         for path in removed.into_iter().map(|cutoff| self.path(cutoff)) {
             fs::remove_dir_all(&path).map_err(failed("remove the old snapshot", &path))?;
         }
@@ -254,11 +258,13 @@ impl SnapshotStore {
         if let Some(root) = self.root(cutoff) {
             return Ok(root);
         }
+
         let mut snapshot = self.begin(cutoff)?;
         read_snapshot(database, cutoff, |item: SnapshotItem| {
             chunker.push(&item).map_or(Ok(()), |chunk| snapshot.push(&chunk).and_then(|()| between_chunks()))
         })?;
         chunker.finish().map_or(Ok(()), |chunk| snapshot.push(&chunk))?;
+
         let root = snapshot.finish()?;
         self.remove_old(needed)?;
         Ok(root)
@@ -280,7 +286,8 @@ impl OpenSnapshot {
 
     /// Reads a chunk. Returns `None` if it does not exist or no longer matches its hash.
     pub fn chunk(&self, index: usize) -> Option<Vec<u8>> {
-        let (start, end) = (self.manifest.offsets.get(index)?, self.manifest.offsets.get(index + 1)?);
+        let start = self.manifest.offsets.get(index)?;
+        let end = self.manifest.offsets.get(index + 1)?;
         let length = usize::try_from(end.checked_sub(*start)?).ok().filter(|length| *length <= CHUNK_BYTES_MAX)?;
         let mut chunk = vec![0; length];
         let read = self.file.read_exact_at(&mut chunk, *start);
@@ -318,12 +325,15 @@ impl NewSnapshot<'_> {
     pub fn finish(self) -> Result<Digest, SnapshotError> {
         let Self { store, cutoff, folder, file, manifest } = self;
         file.sync_all().map_err(failed("sync", &folder))?;
+
         let path = folder.join(MANIFEST);
         let mut file = File::create(&path).map_err(failed("create", &path))?;
         file.write_all(&manifest.encode()).and_then(|()| file.sync_all()).map_err(failed("write", &path))?;
         crate::folder::sync(&folder).map_err(failed("sync", &folder))?;
+
         fs::rename(&folder, store.path(cutoff)).map_err(failed("rename", &folder))?;
         crate::folder::sync(&store.folder).map_err(failed("sync", &store.folder))?;
+
         let root = manifest.root();
         store.add(cutoff, manifest);
         Ok(root)

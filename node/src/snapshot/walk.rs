@@ -149,7 +149,8 @@ impl EpochWalk {
 
     /// The later epoch whose link to try next, if skipping is worthwhile.
     pub(crate) fn probe(&self) -> Option<Epoch> {
-        let (Epoch(current), last) = (self.current.epoch(), self.before_next_stop(self.recent_links + 1));
+        let Epoch(current) = self.current.epoch();
+        let last = self.before_next_stop(self.recent_links + 1);
         (last.saturating_sub(current) >= STRIDE_MIN).then(|| Epoch(last.min(current.saturating_add(self.stride))))
     }
 
@@ -195,8 +196,10 @@ impl EpochWalk {
             self.earlier.clear();
             return Ok(None);
         }
+
         let next = self.current.advance(link, verify_signatures)?;
         self.enter(next);
+
         let [epoch, ended] = self.earlier.make_contiguous() else { return Ok(None) };
         Ok(link.block.boundary.filter(|_| epoch.epoch().next() == ended.epoch()).map(|boundary| Proven {
             cutoff: Height(self.epoch_blocks.saturating_mul(ended.epoch().0)),

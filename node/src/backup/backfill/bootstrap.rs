@@ -24,7 +24,10 @@ pub(super) async fn run(worker: &Worker, stopped: oneshot::Receiver<()>) {
         let mut delay = RETRY_DELAY_MIN;
         while let Err(error) = attempt(worker).await {
             worker.report_error(&error);
-            let _ = tokio::time::timeout(delay, async { tokio::join!(sleep(RETRY_DELAY_MIN), in_sync(worker)) }).await;
+
+            // The pause ends early once the peers have brought the node in sync.
+            let synced = async { tokio::join!(sleep(RETRY_DELAY_MIN), in_sync(worker)) };
+            let _ = tokio::time::timeout(delay, synced).await;
             delay = RETRY_DELAY_MAX.min(2 * delay);
         }
         // The end of the thread would stop the node.
@@ -56,6 +59,7 @@ async fn attempt(worker: &Worker) -> Result<(), BackfillError> {
         error = shortage => Err(error),
         result = restore_when_behind(worker) => result.map_err(BackfillError::from),
     };
+
     match result {
         Ok(Origin::Bucket) => {
             folders.finish_bootstrapping()?;
@@ -68,6 +72,7 @@ async fn attempt(worker: &Worker) -> Result<(), BackfillError> {
         }
         Err(error) => tracing::warn!("cannot start from the backup; replaying the chain from peers: {error}"),
     }
+
     folders.remove_bootstrapping()?;
     history.set_provisional(false);
     Ok(())
@@ -80,13 +85,16 @@ async fn restore_when_behind(worker: &Worker) -> Result<Origin, BackupError> {
             || status.unavailable_height > 0
     };
     status.wait_for(is_far_behind).await;
+
     let bucket = worker.connect()?;
     let first_epoch = catalog::blocks(&bucket, source.layout(), source.genesis.hash, Epoch(0)).await?;
     if !first_epoch.iter().any(|object| object.covers(1)) {
         return Err(BackupError::Incomplete("the backup lacks block 1".to_owned()));
     }
+
     tracing::info!("restoring the newest snapshot from the backup; the history follows afterward");
-    let (genesis, options) = (worker.genesis()?, RestoreOptions { from: RestorePoint::Snapshot, until: None });
+    let genesis = worker.genesis()?;
+    let options = RestoreOptions { from: RestorePoint::Snapshot, until: None };
     let restored = restore(&bucket, (&genesis, &source.restarts), &folders.bootstrapping(), options, &mut drop).await?;
     Ok(if restored.last.height.0 > source.executed()? { Origin::Bucket } else { Origin::Peers })
 }

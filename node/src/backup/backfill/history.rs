@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::resources::check_volume;
 use super::staging::Staging;
 use super::{BackfillError, BackfillSetup, INTERVAL, RETRY_DELAY_MAX, RETRY_DELAY_MIN, Worker};
-use crate::backup::BackupError;
 use crate::backup::download::{Stop, replay_blocks};
+use crate::backup::{BackupError, BackupSource};
 use crate::state::LedgerReader;
 use crate::storage::{Database, Space, StorageError};
 
@@ -32,6 +32,7 @@ pub(super) async fn run(worker: &Worker, mut stopped: oneshot::Receiver<()>) {
         _ = &mut stopped => return,
         staging = retry(worker) => staging,
     };
+
     worker.request_restart();
     let _ = stopped.await;
     if let Err(error) = finish(&worker.setup, staging) {
@@ -42,15 +43,16 @@ pub(super) async fn run(worker: &Worker, mut stopped: oneshot::Receiver<()>) {
 /// Adds the last blocks of the stopped node, and leaves the database for its next start. It does so after a failure
 /// too: that start checks the database, and pauses the replay if it is unusable.
 fn finish(setup: &BackfillSetup, mut staging: Staging) -> Result<(), BackfillError> {
-    let mut complete = || -> Result<(), BackfillError> {
-        let executed = setup.source.executed()?;
-        while staging.follow(&setup.source, executed)? {}
-        Ok(staging.database.sync()?)
-    };
-    let result = complete();
+    let result = apply_last_blocks(&setup.source, &mut staging);
     drop(staging);
     setup.folders.finish_backfilling()?;
     result
+}
+
+fn apply_last_blocks(source: &BackupSource, staging: &mut Staging) -> Result<(), BackfillError> {
+    let executed = source.executed()?;
+    while staging.follow(source, executed)? {}
+    Ok(staging.database.sync()?)
 }
 
 /// Returns the database once it has caught up with the node.
@@ -61,7 +63,9 @@ async fn retry(worker: &Worker) -> Staging {
         // Each attempt restarts the node.
         sleep(RETRY_DELAY_MAX).await;
     }
-    let (mut delay, mut needed_bytes) = (RETRY_DELAY_MIN, 0);
+
+    let mut delay = RETRY_DELAY_MIN;
+    let mut needed_bytes = 0;
     loop {
         let error = match attempt(worker, &mut needed_bytes).await {
             Ok(staging) => return staging,
@@ -71,6 +75,7 @@ async fn retry(worker: &Worker) -> Staging {
         if matches!(error, BackfillError::Backup(BackupError::Storage(StorageError::Corrupt(_)))) {
             discard(worker);
         }
+
         let resume = Instant::now() + delay;
         while Instant::now() < resume {
             // New blocks matter more than the replay. It begins again only with more space than it had.
@@ -87,7 +92,10 @@ async fn retry(worker: &Worker) -> Staging {
 fn discard(worker: &Worker) {
     tracing::warn!("removing the partly replayed history");
     match worker.setup.folders.remove_backfill() {
-        Ok(()) => worker.progress.send_modify(|progress| (progress.report.height, progress.compaction_bytes) = (0, 0)),
+        Ok(()) => worker.progress.send_modify(|progress| {
+            progress.report.height = 0;
+            progress.compaction_bytes = 0;
+        }),
         Err(error) => worker.report_error(&error),
     }
 }
@@ -97,10 +105,12 @@ async fn attempt(worker: &Worker, needed_bytes: &mut u64) -> Result<Staging, Bac
     folders.resume_backfilling()?;
     check_volume(volume.borrow().usage, *needed_bytes)?;
     *needed_bytes = 0;
+
     if !folders.backfilling().exists() {
         wait_for_bucket(worker, 1).await;
     }
     worker.check_resources()?;
+
     let mut staging = Staging::open(&folders.backfilling(), &worker.genesis()?, &source.restarts)?;
     tracing::info!(next_height = staging.replay.next(), "replaying the history in the background");
     let database = staging.database.clone();
@@ -118,17 +128,20 @@ async fn attempt(worker: &Worker, needed_bytes: &mut u64) -> Result<Staging, Bac
 
 /// Publishes the progress, and fails when the node needs its resources back.
 async fn monitor(worker: &Worker, database: &Database) -> Result<(), BackfillError> {
-    let (ledger, mut measure_at) = (LedgerReader::new(database.clone()), Instant::now());
+    let ledger = LedgerReader::new(database.clone());
+    let mut measure_at = Instant::now();
     loop {
         let height = ledger.totals()?.height;
         if height != worker.progress.borrow().report.height {
             worker.progress.send_modify(|progress| progress.report = HistoryRestore { height, error: String::new() });
         }
+
         if Instant::now() >= measure_at {
             let bytes = database.footprint()?.compaction_bytes;
             worker.progress.send_modify(|progress| progress.compaction_bytes = bytes);
             measure_at = Instant::now() + FOOTPRINT_INTERVAL;
         }
+
         worker.check_resources()?;
         sleep(INTERVAL).await;
     }
@@ -143,6 +156,7 @@ async fn wait_for_bucket(worker: &Worker, next: u64) {
         if (1..=next).contains(&earliest) {
             return;
         }
+
         if timeout(CHECK_TIMEOUT, status.wait_for(|status| earliest_of(status) != earliest)).await.is_ok() {
             worker.progress.send_modify(|progress| progress.report.error.clear());
         } else if earliest == 0 {
@@ -158,18 +172,23 @@ async fn wait_for_bucket(worker: &Worker, next: u64) {
 
 /// Applies the bucket's blocks until the node's own continue them.
 async fn download(worker: &Worker, staging: &mut Staging) -> Result<(), BackupError> {
-    let (source, replay) = (&worker.setup.source, &mut staging.replay);
+    let source = &worker.setup.source;
+    let replay = &mut staging.replay;
     let oldest = source.oldest()?;
     if replay.next() >= oldest {
         return Ok(());
     }
+
     wait_for_bucket(worker, replay.next()).await;
-    let (bucket, mut progress, mut ignore) = (worker.connect()?, worker.progress.subscribe(), drop);
+    let bucket = worker.connect()?;
+    let mut progress = worker.progress.subscribe();
+    let mut ignore = drop;
     // A run of the bucket need not end just below the node's oldest block, so that height cannot be the limit.
     let stop = tokio::select! {
         result = replay_blocks(&bucket, source.layout(), replay, source.executed()?, &mut ignore) => result?,
         _ = progress.wait_for(|progress| progress.report.height + 1 >= oldest) => return Ok(()),
     };
+
     let next = replay.next();
     match stop {
         _ if next >= oldest => Ok(()),
@@ -184,12 +203,15 @@ async fn download(worker: &Worker, staging: &mut Staging) -> Result<(), BackupEr
 /// Applies the node's blocks until none is left and a restart disturbs no joining validator.
 async fn follow(worker: &Worker, staging: &mut Staging) -> Result<(), BackfillError> {
     let BackfillSetup { source, status, .. } = &worker.setup;
-    let (first, deadline) = (source.executed()?, Instant::now() + HALTED_CHAIN_TIMEOUT);
+    let first = source.executed()?;
+    let deadline = Instant::now() + HALTED_CHAIN_TIMEOUT;
     loop {
-        let (executed, began) = (source.executed()?, Instant::now());
+        let executed = source.executed()?;
+        let began = Instant::now();
         while staging.follow(source, executed)? {
             tokio::task::yield_now().await;
         }
+
         let is_chain_running = executed > first && status.current().sync_state() == SyncState::InSync;
         // The node is down while the blocks that it has added during the last pass are applied.
         let is_close = began.elapsed() < LAST_PASS_MAX && staging.replay.next() <= executed + 1;
@@ -207,7 +229,7 @@ mod tests {
     use tokio::sync::watch;
 
     use super::*;
-    use crate::backup::{BackupSource, BucketSettings};
+    use crate::backup::BucketSettings;
     use crate::chain_testing::{GENESIS_HASH, TestChain, genesis};
     use crate::history::History;
     use crate::monitoring::StatusHandle;

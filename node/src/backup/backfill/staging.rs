@@ -32,7 +32,8 @@ impl Staging {
             RecoveryError::Storage(error) => error,
             _ => StorageError::Corrupt("a restart has discarded blocks of the replayed history".to_owned()),
         })?;
-        let replay = Replay::open(database.clone(), (genesis, restarts), None)?;
+
+        let replay = Replay::open(database.clone(), genesis, restarts, None)?;
         if LedgerReader::new(database.clone()).totals()?.height != blocks.finalized().0.0 {
             return Err(StorageError::Corrupt("the replayed history has unexecuted blocks".to_owned()).into());
         }
@@ -52,7 +53,9 @@ impl Staging {
     }
 
     fn next_runs(&self, source: &BackupSource, executed: u64) -> Result<Vec<Run>, StorageError> {
-        let (mut runs, mut next, mut bytes) = (Vec::new(), self.replay.next(), 0);
+        let mut runs = Vec::new();
+        let mut next = self.replay.next();
+        let mut bytes = 0;
         while runs.len() < STEP_RUNS
             && bytes < STEP_BYTES
             && let Some(run) = source.run(next, executed)?
@@ -62,6 +65,7 @@ impl Staging {
             bytes += run.blocks.iter().flat_map(|(_, batches)| batches).map(|batch| batch.payload.len()).sum::<usize>();
             runs.push(run);
         }
+
         if runs.is_empty() {
             // Only a run that the node has not executed completely may be left.
             for height in next..=executed {

@@ -20,6 +20,7 @@ pub(super) fn create(cloud: Cloud, root: &str, values: &Values) -> Result<Box<dy
     if cloud == Cloud::Azure && !has_account {
         return Err(format!("no account for {root}; set AZURE_STORAGE_ACCOUNT_NAME in the environment or the Secret"));
     }
+
     build(cloud, root, values, &[]).map_err(|error| explain(cloud, root, values, &error))
 }
 
@@ -62,6 +63,7 @@ fn build(cloud: Cloud, root: &str, values: &Values, omitted: &[&str]) -> Result<
         let certificates = Certificate::from_pem_bundle(pem.as_bytes()).ok().filter(|found| !found.is_empty());
         options = certificates.ok_or("no certificate")?.into_iter().fold(options, ClientOptions::with_root_certificate);
     }
+
     let settings = values.known.iter().filter(|(key, _)| *key != CA && !omitted.contains(&key.as_str()));
     let settings = settings.map(|(key, setting)| {
         // AKS injects this URL with a trailing slash, and the library appends another.
@@ -69,6 +71,7 @@ fn build(cloud: Cloud, root: &str, values: &Values, omitted: &[&str]) -> Result<
             if key == "azure_storage_authority_host" { setting.value.trim_end_matches('/') } else { &setting.value };
         (setting.name.to_ascii_lowercase(), value)
     });
+
     // The three builders have the same methods, but no common trait.
     macro_rules! finish {
         ($builder:expr) => {{
@@ -80,6 +83,7 @@ fn build(cloud: Cloud, root: &str, values: &Values, omitted: &[&str]) -> Result<
             builder.and_then(|builder| builder.build()).map(|store| Box::new(store) as Box<dyn CloudStore>)
         }};
     }
+
     let built = match cloud {
         // A bucket with object lock rejects uploads without a checksum.
         Cloud::Aws => finish!(AmazonS3Builder::new().with_checksum_algorithm(Checksum::SHA256)),

@@ -33,9 +33,11 @@ impl Response {
             let in_xml = || Some(body.split_once(element)?.1.split_once('<')?.0);
             pointers.iter().find_map(|pointer| json.pointer(pointer)?.as_str()).or_else(in_xml)
         };
+
         let code = field("<Code>", ["/error", "/error/status"]).unwrap_or_default();
         let plain = Some(body).filter(|body| !body.contains(['<', '{']));
         let message = field("<Message>", ["/error_description", "/error/message"]).or(plain).unwrap_or_default();
+
         // Azure appends IDs and the time.
         let message = ["\n", "RequestId:", "Trace ID:"]
             .iter()
@@ -44,6 +46,7 @@ impl Response {
         let details = field("<Details>", ["/details", "/message"]).unwrap_or_default();
         let entities = [("&quot;", "\""), ("&#34;", "\""), ("&apos;", "'"), ("&#39;", "'"), ("&amp;", "&")];
         let message = entities.iter().fold(format!("{message} {details}"), |text, (from, to)| text.replace(from, to));
+
         Some(Self { status: status.get(..3)?.parse().ok()?, code: code.to_owned(), message: message.trim().to_owned() })
     }
 
@@ -79,6 +82,7 @@ pub(super) fn classify(error: &object_store::Error, values: &Values) -> StoreErr
         let kind = find::<io::Error>(error).map(io::Error::kind);
         (matches!(kind, Some(Interrupted | ResourceBusy | StaleNetworkFileHandle | TimedOut)), cause)
     };
+
     let message = values.redact(&message).replace(char::is_control, " ");
     let message = values.annotate(message.chars().take(CAUSE_MAX_CHARS).collect());
     if is_transient { StoreError::Transient(message) } else { StoreError::Rejected(message) }

@@ -129,26 +129,31 @@ const AZURE: &[Method] = &[
 pub(super) fn check_credentials(cloud: Cloud, values: &Values, settings: &BucketSettings) -> Result<(), String> {
     const IDENTITY: &str = "a cloud identity (--cloud-identity, or serviceAccountName on Kubernetes)";
     let is_set = |name: &&str| cloud.key(&name.to_ascii_lowercase()).is_some_and(|key| values.get(&key).is_some());
+
     let methods = match cloud {
         Cloud::Aws => AWS,
         Cloud::Google => GOOGLE,
         Cloud::Azure => AZURE,
     };
     let allowed = || methods.iter().filter(|method| settings.uses_identity || !method.is_identity);
+
     if !settings.uses_identity && values.get("azure_credential_type") == Some("managed_identity") {
         return Err(format!("AZURE_CREDENTIAL_TYPE selects the metadata service; remove it, or use {IDENTITY}"));
     }
+
     // The library rejects half of a key pair even if another method is complete.
     let is_half_pair = is_set(&"AWS_ACCESS_KEY_ID") != is_set(&"AWS_SECRET_ACCESS_KEY");
     if !is_half_pair && allowed().any(|method| method.needs.iter().all(is_set)) {
         return Ok(());
     }
+
     for method in allowed() {
         if let Some(present) = method.selected_by.iter().copied().find(is_set) {
             let missing: Vec<&str> = method.needs.iter().copied().filter(|name| !is_set(name)).collect();
             return Err(format!("the credentials are incomplete; {present} also needs {}", missing.join(" and ")));
         }
     }
+
     if settings.uses_identity {
         return Ok(());
     }

@@ -41,7 +41,7 @@ async fn walk(backed: &Backed, epochs: u64) -> (u64, Vec<Link>) {
         taken.push(link.clone());
         Ok(())
     };
-    let walk = extent.follow_links(&bucket, chain, Some(Epoch(epochs - 1)), take).await.unwrap();
+    let walk = extent.follow_links(&bucket, chain.0, chain.1, Some(Epoch(epochs - 1)), take).await.unwrap();
     (walk.current().epoch().0, taken)
 }
 

@@ -80,8 +80,8 @@ async fn every_flipped_byte_of_a_renamed_object_is_rejected() {
     let (backed, scratch) = (Backed::of_height(2).await, scratch());
     let (bucket, original) = (backed.store.bucket(), backed.remove(&backed.store.paths("/blocks/")[0]).to_vec());
     assert_eq!(original[0], FORMAT);
-    let chain = (&backed.chain.genesis, &backed.chain.restarts);
-    let mut replay = Replay::open(Database::open(scratch.path()).unwrap(), chain, None).unwrap();
+    let database = Database::open(scratch.path()).unwrap();
+    let mut replay = Replay::open(database, &backed.chain.genesis, &backed.chain.restarts, None).unwrap();
     let mut is_accepted = async |content: Vec<u8>| {
         let path = format!("1-2-{}", content_hash(&content));
         backed.store.state().insert(&path, content);

@@ -67,9 +67,10 @@ impl Audit<'_> {
     ) -> Result<Base, BackupError> {
         let source = &self.writer.source;
         while let Some(ListedSnapshot { cutoff, root, written_seconds }) = snapshots.next().await? {
-            if let Some(named) =
-                source.named_snapshot(Epoch(cutoff / source.genesis.genesis.parameters.epoch_blocks))?
-                && (named.cutoff, named.root) == (cutoff, root)
+            let epoch = Epoch(cutoff / source.genesis.genesis.parameters.epoch_blocks);
+            if let Some(named) = source.named_snapshot(epoch)?
+                && named.cutoff == cutoff
+                && named.root == root
                 && named.named_at < height
             {
                 return Ok(Base::Snapshot(named, written_seconds));
@@ -108,15 +109,19 @@ impl Audit<'_> {
     /// Completes the links of the epochs before `current`. Pages are written in order, so a check by names ends at the
     /// newest one that is stored. A listing would not do: it shows emptied pages, and those of a discarded chain.
     pub(super) async fn links(&self, current: Epoch, depth: Depth) -> Result<(), BackupError> {
-        let (bucket, source) = (self.bucket, &self.writer.source);
+        let bucket = self.bucket;
+        let source = &self.writer.source;
         let Some(last) = current.0.checked_sub(1) else { return Ok(()) };
         if planted::is(Bug::NeedsOverwrites) && self.reported.is_none() {
             links::upload_page(bucket, source, Epoch(last)).await?;
         }
-        let (mut missing, gap_end) = (Vec::new(), source.blocks.link_gap()?.map_or(0, |gap| gap.end.0));
+
+        let mut missing = Vec::new();
+        let gap_end = source.blocks.link_gap()?.map_or(0, |gap| gap.end.0);
         // A page that lacks the links which the node has fetched since is incomplete, not lost.
         let complete_from = self.writer.link_gap_end.get().max(gap_end);
         self.writer.link_gap_end.set(complete_from);
+
         for first in (0..=last / page_epochs()).rev().map(|page| page * page_epochs()) {
             let end = Epoch(last.min(first + page_epochs() - 1));
             match links::compare_page(bucket, source, end).await? {
@@ -124,13 +129,11 @@ impl Audit<'_> {
                 PageState::Stored | PageState::Skipped => continue,
                 PageState::Missing => missing.push(end),
             }
-            if let Some(reported) = self.reported.as_ref().map(|range| range.last.epoch.0).filter(|last| *last > first)
-                && first >= complete_from
-                && links::compare_page(bucket, source, end.min(Epoch(reported - 1))).await? == PageState::Missing
-            {
+            if self.is_reported_page_lost(first, end, complete_from).await? {
                 (self.on_loss)();
             }
         }
+
         for end in missing.into_iter().rev() {
             links::upload_page(bucket, source, end).await?;
         }
@@ -140,23 +143,38 @@ impl Audit<'_> {
         Ok(())
     }
 
+    /// Whether the status covers links of the missing page from `first` to `end`, and the bucket lacks those too.
+    async fn is_reported_page_lost(&self, first: u64, end: Epoch, complete_from: u64) -> Result<bool, BackupError> {
+        let Some(reported) = self.reported.as_ref().map(|range| range.last.epoch.0) else { return Ok(false) };
+        if reported <= first || first < complete_from {
+            return Ok(false);
+        }
+
+        let state = links::compare_page(self.bucket, &self.writer.source, end.min(Epoch(reported - 1))).await?;
+        Ok(state == PageState::Missing)
+    }
+
     /// Completes a snapshot and returns its size, or `None` if it stays unusable.
     pub(super) async fn snapshot(&self, base: Base) -> Result<Option<u64>, BackupError> {
         let Some(NamedSnapshot { cutoff, root, epoch, .. }) = base.snapshot() else { return Ok(Some(0)) };
-        let (bucket, source) = (self.bucket, &self.writer.source);
+        let bucket = self.bucket;
+        let source = &self.writer.source;
         let layout = source.layout();
         let own = source.snapshots.open_snapshot(cutoff).filter(|_| source.snapshots.root(cutoff) == Some(root));
+
         let on_loss = || {
             if self.reported.as_ref().is_some_and(|reported| reported.base.cutoff() == cutoff) {
                 (self.on_loss)();
             }
         };
-        let manifest = tolerating_damage(read_manifest((bucket, layout), cutoff, root).await)?;
+        let manifest = tolerating_damage(read_manifest(bucket, layout, cutoff, root).await)?;
         let manifest = manifest.inspect_err(|_| on_loss()).ok();
         let Some(hashes) = manifest.as_deref().or_else(|| Some(own.as_ref()?.hashes())) else { return Ok(None) };
+
         let listed = bucket.objects(&layout.chunks(cutoff)).await?;
         let sizes: BTreeMap<String, u64> = listed.into_iter().map(|object| (object.path, object.bytes)).collect();
         let reads = self.reads(epoch, sizes.values().copied());
+
         let complete = async |(index, hash): (usize, &Digest)| -> Result<Option<u64>, BackupError> {
             let path = layout.chunk(cutoff, *hash);
             // Before the manifest is written, the chunks of an interrupted upload are read too.
@@ -171,12 +189,15 @@ impl Audit<'_> {
             let bytes = chunk.len() as u64;
             Ok(self.record(&path, bucket.put(&path, chunk.into()).await)?.then_some(bytes))
         };
+
         let chunks = stream::iter(hashes.iter().enumerate()).map(complete).buffer_unordered(CHUNKS_AT_ONCE);
-        let (mut chunks, mut bytes) = (std::pin::pin!(chunks), 0);
+        let mut chunks = std::pin::pin!(chunks);
+        let mut bytes = 0;
         while let Some(size) = chunks.try_next().await? {
             let Some(size) = size else { return Ok(None) };
             bytes += size;
         }
+
         if manifest.is_none() {
             let path = layout.manifest(cutoff, root);
             if !self.record(&path, bucket.put(&path, encode_manifest(hashes)).await)? {
@@ -189,15 +210,18 @@ impl Audit<'_> {
 
     /// Completes the blocks from a base up to `height`. Stops at the first block that the node lacks too.
     pub(super) async fn blocks(&self, base: Base, height: u64) -> Result<Coverage, BackupError> {
-        let (source, (first, epoch)) = (&self.writer.source, base.first_block());
+        let source = &self.writer.source;
+        let (first, epoch) = base.first_block();
         let list = async |(epoch, end)| {
             let objects = catalog::blocks(self.bucket, source.layout(), source.domain(epoch), epoch).await?;
             Ok::<_, BackupError>((epoch, end, objects))
         };
         let epochs = stream::iter(source.epochs(epoch, height)).err_into().map_ok(list).try_buffered(EPOCHS_AT_ONCE);
-        let (mut epochs, mut covered) = (std::pin::pin!(epochs), Coverage { end: first - 1, ..Coverage::default() });
+        let mut epochs = std::pin::pin!(epochs);
+        let mut covered = Coverage { end: first - 1, ..Coverage::default() };
         while let Some((epoch, end, mut objects)) = epochs.try_next().await? {
             objects.retain(|object| object.last > covered.end && object.first <= end);
+
             // Counting both a damaged object and its copy would thin out the samples when they matter most.
             let intact = objects.iter().filter(|object| !self.is_damaged(&object.listed.path));
             if self.reads(epoch, intact.map(|object| object.listed.bytes)) {
@@ -205,6 +229,7 @@ impl Audit<'_> {
                 let reads = stream::iter(&objects).map(read).buffer_unordered(objects_at_once(&objects));
                 reads.try_collect::<Vec<_>>().await?;
             }
+
             objects.retain(|object| !self.is_damaged(&object.listed.path));
             self.complete_epoch(&objects, end, &mut covered).await?;
             if covered.end < end {
@@ -226,25 +251,30 @@ impl Audit<'_> {
                 let bytes = covered.bytes.saturating_add(object.listed.bytes);
                 *covered = Coverage { end: object.last.min(end), bytes, object: Some(object) };
             }
+
             let next = covered.end + 1;
             if next > end {
                 return Ok(());
             }
+
             if self.reported.as_ref().is_some_and(|reported| next <= reported.last.height.0) {
                 (self.on_loss)();
             }
+
             let later = objects.iter().map(|object| object.first).find(|first| *first > next);
             let mut object = NewObject::beginning_at(next);
             object.fill(source, later.map_or(end, |later| later - 1), self.writer.setup.limits.object_bytes)?;
             let Some(uploaded) = object.upload(self.bucket, source).await? else { return Ok(()) };
             self.record(&uploaded.path, Ok(()))?;
-            (covered.end, covered.bytes) = (uploaded.last.height.0.min(end), covered.bytes + uploaded.bytes);
+            covered.end = uploaded.last.height.0.min(end);
+            covered.bytes += uploaded.bytes;
         }
     }
 
     /// Returns the last block of an object at or below `end`, unless the node has another block at that height.
     async fn read(&self, object: &BlockObject, end: u64) -> Result<Block, BackupError> {
-        let (runs, height) = (blocks::read(self.bucket, object).await?, Height(object.last.min(end)));
+        let runs = blocks::read(self.bucket, object).await?;
+        let height = Height(object.last.min(end));
         let own = self.writer.source.block(height.0)?;
         let mut blocks = runs.into_iter().flat_map(|run| run.blocks).map(|(block, _)| block);
         let block = blocks.find(|block| block.height == height && own.as_ref().is_none_or(|own| own == block));

@@ -18,12 +18,15 @@ const DAY_MILLISECONDS: u64 = 86_400_000;
 impl Writer {
     /// Never returns. It runs beside the uploads, because one pass can take hours.
     pub(super) async fn maintain_history(&self) {
-        let (limits, mut states) = (self.setup.limits, self.state.subscribe());
+        let limits = self.setup.limits;
+        let mut states = self.state.subscribe();
         // The first pass learns the size of the history. A restarted node goes on with another sample.
-        let (mut depth, mut turn) = (Depth::Names, now_milliseconds() / DAY_MILLISECONDS);
+        let mut depth = Depth::Names;
+        let mut turn = now_milliseconds() / DAY_MILLISECONDS;
         let mut turn_began = Instant::now();
         loop {
-            let (generation, range) = (states.borrow().generation, states.borrow().restorable.clone());
+            let generation = states.borrow().generation;
+            let range = states.borrow().restorable.clone();
             let pass = async {
                 let Some(range) = range else { return std::future::pending().await };
                 let listed_bytes = Cell::new(0);
@@ -32,11 +35,13 @@ impl Writer {
                     tracing::warn!("cannot check the history of the backup: {error}");
                     self.state.send_modify(|state| state.failures += 1);
                 }
+
                 let is_sampled = result.is_ok() && !matches!(depth, Depth::Names);
                 let pause = if is_sampled { limits.history_interval } else { limits.check_interval };
                 // The status covers what a failed pass has reached, so a lasting failure must not stop the samples.
                 if is_sampled || turn_began.elapsed() >= limits.history_interval {
-                    (turn, turn_began) = (turn + 1, Instant::now() + pause);
+                    turn += 1;
+                    turn_began = Instant::now() + pause;
                 }
                 depth = Depth::Sample { known_bytes: listed_bytes.get(), turn };
                 tokio::time::sleep(pause).await;
@@ -57,7 +62,8 @@ impl Writer {
         depth: Depth,
         listed_bytes: &Cell<u64>,
     ) -> Result<(), BackupError> {
-        let (base, verified) = (range.base, Cell::new(range.base.earliest()));
+        let base = range.base;
+        let verified = Cell::new(range.base.earliest());
         let report = |combine: fn(u64, u64) -> u64| {
             self.state.send_modify(|state| {
                 if let Some(range) = state.restorable.as_mut().filter(|_| state.generation == generation) {
@@ -65,6 +71,7 @@ impl Writer {
                 }
             });
         };
+
         let bucket = (self.setup.connect)()?.retrying_for(Bucket::READER_RETRY_TIME);
         let cut = || report(u64::max);
         let audit = Audit { writer: self, bucket: &bucket, depth, listed_bytes, reported: Some(range), on_loss: &cut };
@@ -72,6 +79,7 @@ impl Writer {
             verified.set(earliest);
             report(u64::min);
         };
+
         let result = async {
             // Without their links, the node does not know where the old epochs end.
             links::download_gap(&bucket, &self.source).await?;

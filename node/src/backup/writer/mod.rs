@@ -99,9 +99,15 @@ pub(super) struct Writer {
 
 impl Writer {
     pub(super) fn new(source: BackupSource, setup: WriterSetup) -> Self {
-        let (state, content_due) = (watch::Sender::default(), Cell::new(Instant::now()));
-        let (damaged, link_gap_end, warning) = Default::default();
-        Self { source, setup, state, damaged, content_due, link_gap_end, warning }
+        Self {
+            source,
+            setup,
+            state: watch::Sender::default(),
+            damaged: RefCell::default(),
+            content_due: Cell::new(Instant::now()),
+            link_gap_end: Cell::new(0),
+            warning: Throttle::default(),
+        }
     }
 
     pub(super) fn status(&self) -> BackupStatus {
@@ -167,9 +173,11 @@ impl Writer {
             self.state.send_if_modified(|state| state.error.take().is_some());
             return;
         };
+
         if self.warning.allows() {
             tracing::warn!("cannot write the backup, retrying: {error}");
         }
+
         let is_other_chain = matches!(error, BackupError::OtherChain(_));
         let fault = if is_other_chain { BackupFault::OtherChain } else { BackupFault::UploadFailed };
         self.state.send_modify(|state| {
@@ -185,6 +193,7 @@ impl Writer {
         self.check(&bucket, &head, Depth::Names, None).await?;
         self.report(Ok(()));
         tracing::info!(next_height = head.height.0 + 1, url = bucket.url(""), "writing the backup");
+
         tokio::select! {
             biased;
             result = self.follow(&bucket) => result,
@@ -197,10 +206,12 @@ impl Writer {
     async fn wait_for_node(&self, bucket: &Bucket) -> Result<Block, BackupError> {
         let mut stored = 0;
         if self.state.borrow().uploaded.is_none() && !(self.setup.is_in_sync)() {
-            let (layout, restarts) = (self.source.layout(), &self.source.restarts);
+            let layout = self.source.layout();
+            let restarts = &self.source.restarts;
             stored = catalog::end(bucket, layout, restarts.domain()).await?.map_or(0, |(_, object)| object.last);
             self.report(Ok(()));
         }
+
         loop {
             match self.source.head()? {
                 Some(head) if head.height.0 >= stored || (self.setup.is_in_sync)() => return Ok(head),
@@ -214,21 +225,20 @@ impl Writer {
         let limits = self.setup.limits;
         loop {
             let previous = self.uploaded();
-            let (mut object, mut due) = (NewObject::beginning_at(previous.height.0 + 1), None::<Instant>);
+            let mut object = NewObject::beginning_at(previous.height.0 + 1);
+            let mut due = None::<Instant>;
             loop {
                 object.fill(&self.source, u64::MAX, limits.object_bytes)?;
                 if let Some(last) = &object.last {
                     let delay = if object.has_transactions { limits.transaction_delay } else { limits.block_delay };
                     let now = Instant::now();
                     let due = due.insert(due.map_or(now + delay, |due| due.min(now + delay)));
-                    // After a halt of the chain, the backup is current again with the first block.
-                    let lag = Duration::from_millis(last.time_milliseconds.saturating_sub(previous.time_milliseconds));
-                    let has_resumed = lag >= limits.block_delay && (self.setup.is_in_sync)();
-                    let has_restarted = self.source.domain(last.epoch) != self.source.domain(previous.epoch);
-                    if object.is_full || *due <= now || has_resumed || has_restarted {
+
+                    if self.has_resumed_or_restarted(&previous, last) || object.is_full || *due <= now {
                         break;
                     }
                 }
+
                 sleep(INTERVAL).await;
                 if object.last.is_none() && object.next() < self.source.oldest()? {
                     return Ok(());
@@ -238,18 +248,29 @@ impl Writer {
         }
     }
 
+    /// After a halt or a restart of the chain, the backup is current again with the first block.
+    fn has_resumed_or_restarted(&self, previous: &Block, last: &Block) -> bool {
+        let lag = Duration::from_millis(last.time_milliseconds.saturating_sub(previous.time_milliseconds));
+        let has_resumed = lag >= self.setup.limits.block_delay && (self.setup.is_in_sync)();
+        let has_restarted = self.source.domain(last.epoch) != self.source.domain(previous.epoch);
+        has_resumed || has_restarted
+    }
+
     /// Uploads the blocks after the uploaded ones. The link that leads to their epoch goes first.
     async fn append(&self, bucket: &Bucket, object: NewObject) -> Result<(), BackupError> {
         let previous = self.uploaded();
         if object.last.as_ref().is_some_and(|last| last.epoch == previous.epoch.next()) {
             links::upload_page(bucket, &self.source, previous.epoch).await?;
         }
+
         let Some(uploaded) = object.upload(bucket, &self.source).await? else { return Ok(()) };
         self.state.send_modify(|state| {
             if let Some(range) = state.restorable.as_mut().filter(|range| range.last == previous) {
-                (range.last, range.block_bytes) = (uploaded.last.clone(), range.block_bytes + uploaded.bytes);
+                range.last = uploaded.last.clone();
+                range.block_bytes += uploaded.bytes;
             }
-            (state.uploaded, state.last_object) = (Some(uploaded.last), Some(uploaded.path));
+            state.uploaded = Some(uploaded.last);
+            state.last_object = Some(uploaded.path);
         });
         Ok(())
     }
@@ -257,8 +278,13 @@ impl Writer {
     /// Uploads the seed and snapshots, and checks the bucket. Its failures do not delay the blocks. Returns when the
     /// connection should begin again.
     async fn maintain(&self, bucket: &Bucket) {
-        let (limits, connected) = (self.setup.limits, Instant::now());
-        let (mut probed, mut pause, mut seed, mut tried) = (connected, INTERVAL, None, 0);
+        let limits = self.setup.limits;
+        let connected = Instant::now();
+        let mut probed = connected;
+        let mut pause = INTERVAL;
+        let mut seed = None;
+        let mut tried = 0;
+
         while connected.elapsed() < limits.check_interval {
             if probed.elapsed() >= limits.probe_interval {
                 probed = Instant::now();
@@ -266,11 +292,13 @@ impl Writer {
                     return;
                 }
             }
+
             let result = self.upload_owner_seed(bucket, &mut seed).await;
             let generation = self.state.borrow().generation;
             let result = self.check_if_due(bucket, &mut tried).await.and(result);
             // A bucket that has lost objects may have lost the seed too.
             seed.take_if(|_| self.state.borrow().generation != generation);
+
             pause = if result.is_ok() { INTERVAL } else { (pause * 2).max(RETRY_DELAY).min(limits.probe_interval) };
             self.report(result);
             sleep(pause).await;
@@ -284,6 +312,7 @@ impl Writer {
             self.check(bucket, &head, Depth::Names, Some(new)).await?;
             *tried = new.cutoff;
         }
+
         let started = Instant::now();
         if started >= self.content_due.get() {
             self.check(bucket, &self.uploaded(), Depth::Content, None).await?;
@@ -305,6 +334,7 @@ impl Writer {
                 )));
             }
         };
+
         if !seed.is_empty() && stored.as_ref() != Some(&seed) {
             let set = |is_stored| self.state.send_modify(|state| state.has_owner_seed = is_stored);
             documents::upload_owner_seed(bucket, self.source.layout(), seed.clone(), &|| set(false)).await?;

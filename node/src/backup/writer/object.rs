@@ -37,7 +37,9 @@ impl NewObject {
 
     /// Adds the node's blocks up to the first certificate at or above `height`, or after `bytes`.
     pub(super) fn fill(&mut self, source: &BackupSource, height: u64, bytes: usize) -> Result<(), BackupError> {
-        let (oldest, executed, restarts) = (source.oldest()?, source.executed()?, source.restarts.consensus());
+        let oldest = source.oldest()?;
+        let executed = source.executed()?;
+        let restarts = source.restarts.consensus();
         while !self.is_full
             && (oldest..=height).contains(&self.next())
             && let Some(run) = source.run(self.next(), executed)?
@@ -54,9 +56,10 @@ impl NewObject {
     /// Returns `None` if the object is empty.
     pub(super) async fn upload(self, bucket: &Bucket, source: &BackupSource) -> Result<Option<Uploaded>, BackupError> {
         let Some(last) = self.last else { return Ok(None) };
-        let (hash, bytes) = (content_hash(&self.content), self.content.len() as u64);
-        let place = (source.domain(last.epoch), last.epoch);
-        let name = |copy| source.layout().block_object(place, (self.first, last.height.0), copy, &hash);
+        let hash = content_hash(&self.content);
+        let bytes = self.content.len() as u64;
+        let domain = source.domain(last.epoch);
+        let name = |copy| source.layout().block_object(domain, last.epoch, self.first..=last.height.0, copy, &hash);
         let path = bucket.put_copy(name, Bytes::from(self.content)).await?;
         Ok(Some(Uploaded { path, last, bytes }))
     }

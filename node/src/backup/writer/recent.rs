@@ -26,6 +26,7 @@ impl Writer {
         if planted::is(Bug::ChecksOnlyAtStart) && new.is_none() && self.state.borrow().uploaded.is_some() {
             return Ok(());
         }
+
         let on_loss = || {
             self.state.send_modify(|state| {
                 if state.restorable.is_some() {
@@ -35,13 +36,16 @@ impl Writer {
                 state.checked_milliseconds = now_milliseconds();
             });
         };
+
         let reported = self.state.borrow().restorable.clone();
         let audit = Audit { writer: self, bucket, depth, listed_bytes: &Cell::new(0), reported, on_loss: &on_loss };
         documents::upload(bucket, &self.source, &on_loss).await?;
         let mut range = audit.restorable(head, new).await?;
+
         // A reader takes a link as evidence that the epoch's blocks should be there, so links go last.
         let has_lost_range = self.state.borrow().has_lost_range();
         audit.links(head.epoch, if has_lost_range { Depth::Content } else { depth }).await?;
+
         self.state.send_modify(|state| {
             // The uploads may have continued meanwhile.
             let uploaded = state.uploaded.take().filter(|block| block.height > head.height);
@@ -50,7 +54,8 @@ impl Writer {
                 range.last = uploaded.clone();
             }
             state.set_restorable(range);
-            (state.checked_milliseconds, state.last_object) = (now_milliseconds(), None);
+            state.checked_milliseconds = now_milliseconds();
+            state.last_object = None;
         });
         Ok(())
     }
@@ -64,6 +69,7 @@ impl Writer {
             let manifest = snapshot.map(|named| layout.manifest(named.cutoff, named.root));
             [Some(layout.genesis_prefix()), manifest, state.last_object.clone()]
         };
+
         for prefix in prefixes.iter().flatten() {
             if bucket.entries(prefix).await?.objects.is_empty() {
                 return Ok(false);
@@ -74,7 +80,8 @@ impl Writer {
 
     /// The snapshot to add, if the backup has a gap or a restore would execute too many blocks.
     pub(super) fn due_snapshot(&self, head: &Block) -> Result<Option<NamedSnapshot>, BackupError> {
-        let (state, limits) = (self.state.borrow(), self.setup.limits);
+        let state = self.state.borrow();
+        let limits = self.setup.limits;
         if let Some(range) = state.restorable.as_ref().filter(|_| !state.has_gap())
             && let Base::Snapshot(_, written_seconds) = range.base
             && range.block_bytes <= limits.replay_bytes.max(range.snapshot_bytes)
@@ -82,6 +89,7 @@ impl Writer {
         {
             return Ok(None);
         }
+
         let newest = state.restorable.as_ref().map_or(0, |range| range.base.cutoff());
         Ok(self.source.newest_snapshot(head.epoch)?.filter(|named| named.cutoff > newest))
     }
@@ -91,23 +99,27 @@ impl Audit<'_> {
     /// Finds the newest usable base. The node's own snapshot is added if the newest one in the bucket does not lead to
     /// `head`, so the time until the backup is current does not depend on the chain's age.
     async fn restorable(&self, head: &Block, new: Option<NamedSnapshot>) -> Result<Option<Restorable>, BackupError> {
-        let (source, height) = (&self.writer.source, head.height.0);
+        let source = &self.writer.source;
+        let height = head.height.0;
         let mut stored = catalog::snapshots(self.bucket, source.layout(), height);
         let mut base = self.next_base(&mut stored, height).await?;
         if self.reported.as_ref().is_some_and(|reported| reported.base.cutoff() > base.cutoff()) {
             (self.on_loss)();
         }
+
         let own = source.newest_snapshot(head.epoch)?.filter(|own| own.cutoff > base.cutoff());
         let mut own = own.map(|own| Base::Snapshot(own, Timestamp::now().as_second()));
         if base.snapshot().is_none() && own.is_some() {
             // The first block shows every later check of the history that the others have not expired.
             self.blocks(base, 1).await?;
         }
+
         if let Some(own) = own.take_if(|_| new.is_some() || base.snapshot().is_none())
             && let Some(range) = self.range_from(own, height).await?
         {
             return Ok(Some(range));
         }
+
         loop {
             let mut range = self.range_from(base, height).await?;
             if let Some(own) = own.take_if(|_| range.as_ref().is_none_or(|range| range.last != *head)) {
@@ -122,10 +134,12 @@ impl Audit<'_> {
 
     /// What can be restored from a base, up to `height`.
     async fn range_from(&self, base: Base, height: u64) -> Result<Option<Restorable>, BackupError> {
-        let (covered, earliest) = (self.blocks(base, height).await?, base.earliest());
+        let covered = self.blocks(base, height).await?;
+        let earliest = base.earliest();
         if covered.end < earliest.min(height) {
             return Ok(None);
         }
+
         let Some(snapshot_bytes) = self.snapshot(base).await? else { return Ok(None) };
         let last = self.last_block(&covered).await?;
         Ok(last.map(|last| Restorable { earliest, last, base, snapshot_bytes, block_bytes: covered.bytes }))

@@ -96,14 +96,17 @@ impl State {
     }
 
     pub(super) fn status(&self) -> BackupStatus {
-        let (has_owner_seed, checked_milliseconds) = (self.has_owner_seed, self.checked_milliseconds);
+        let has_owner_seed = self.has_owner_seed;
+        let checked_milliseconds = self.checked_milliseconds;
         let mut status = BackupStatus { has_owner_seed, checked_milliseconds, ..BackupStatus::default() };
         if let Some(range) = self.restorable.as_ref().filter(|range| range.last.height.0 > 0) {
-            (status.earliest_height, status.height) = (range.earliest, range.last.height.0);
-            (status.block_hash, status.time_milliseconds) =
-                (range.last.digest().to_string(), range.last.time_milliseconds);
+            status.earliest_height = range.earliest;
+            status.height = range.last.height.0;
+            status.block_hash = range.last.digest().to_string();
+            status.time_milliseconds = range.last.time_milliseconds;
             status.snapshot_height = range.base.cutoff();
         }
+
         let gap = self.has_gap().then(|| match status.height {
             0 => "the bucket has nothing to restore; waiting for the uploads or the next proven snapshot".to_owned(),
             last => format!("the bucket and the node lack block {}; waiting for the next proven snapshot", last + 1),

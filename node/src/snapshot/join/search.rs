@@ -61,12 +61,15 @@ impl Joiner {
         if let Some((silent, ..)) = walking.asked.take() {
             self.pause(silent, now.plus(EMPTY_PAUSE_MILLIS));
         }
+
         walking.source.take_if(|peer| self.paused.get(peer).is_some_and(|until| *until > now));
         walking.source.take_if(|peer| walking.agreeing.contains_key(peer) || !status.connected.contains(peer));
         if self.destination_expiry.take_if(|expiry| *expiry <= now).is_some() {
             self.epochs.set_destination(UNKNOWN_END);
         }
-        if walking.source.is_none() && walking.agreeing.len() >= AGREEING_PEERS_MIN.min(status.connected.len()).max(1) {
+
+        let agreeing_needed = AGREEING_PEERS_MIN.min(status.connected.len()).max(1);
+        if walking.source.is_none() && walking.agreeing.len() >= agreeing_needed {
             let agreeing = std::mem::take(&mut walking.agreeing);
             if self.next_epoch() < self.known_end {
                 self.paused.extend(agreeing.into_keys().map(|behind| (behind, now.plus(EMPTY_PAUSE_MILLIS))));
@@ -77,6 +80,7 @@ impl Joiner {
                 self.walk_again(now)?;
             }
         }
+
         let probe = walking.source.zip(self.epochs.probe()).filter(|_| std::mem::take(&mut walking.is_probe_due));
         let request = probe.or_else(|| {
             let peer = self.choose(now, &status.connected, |peer| !walking.agreeing.contains_key(&peer))?;
@@ -86,16 +90,19 @@ impl Joiner {
             walking.asked = Some((peer, epoch, now.plus(RESPONSE_TIMEOUT_MILLIS)));
             self.sends.push((peer, PeerMessage::FetchBoundaries(epoch)));
         }
+
         self.phase = Phase::Walking(walking);
         Ok(())
     }
 
     /// Returns to the genesis after the walk has skipped recent links, because it did not know where the chain ends.
     fn walk_again(&mut self, now: Millis) -> Result<(), StorageError> {
-        (self.known_end, self.destination_expiry) = (self.next_epoch(), Some(now.plus(STALL_TIMEOUT_MILLIS)));
+        self.known_end = self.next_epoch();
+        self.destination_expiry = Some(now.plus(STALL_TIMEOUT_MILLIS));
         self.epochs = start_walk(&self.chain, self.known_end)
             .map_err(|error| StorageError::Failed(format!("cannot verify epochs from the genesis: {error}")))?;
-        (self.walked, self.proven) = (VerifiedLinks::new(self.folders.links()), None);
+        self.walked = VerifiedLinks::new(self.folders.links());
+        self.proven = None;
         Ok(())
     }
 
@@ -112,11 +119,13 @@ impl Joiner {
         if walking.asked.take_if(|(peer, asked, _)| (*peer, *asked) == (from, epoch)).is_none() {
             return Ok(());
         }
+
         let is_probe = epoch > before;
         if links.is_empty() && !is_probe {
             walking.agreeing.insert(from, oldest);
             return Ok(());
         }
+
         self.follow(now, from, links, is_probe)?;
         let advanced = self.next_epoch().0 - before.0;
         let Phase::Walking(walking) = &mut self.phase else { return Ok(()) };
@@ -124,10 +133,14 @@ impl Joiner {
             walking.agreeing.clear();
             self.destination_expiry = self.destination_expiry.and(Some(now.plus(STALL_TIMEOUT_MILLIS)));
         }
+
         match (is_probe, advanced) {
             (true, 0) => _ = self.epochs.shorten_stride(),
             (false, 0) => _ = walking.source.take_if(|source| *source == from),
-            (false, FULL_RESPONSE_EPOCHS..) => (walking.source, walking.is_probe_due) = (Some(from), true),
+            (false, FULL_RESPONSE_EPOCHS..) => {
+                walking.source = Some(from);
+                walking.is_probe_due = true;
+            }
             _ => {}
         }
         Ok(())
