@@ -63,13 +63,16 @@ impl Certificates {
                 "is for another TLS key than this volume's; sign the node's current request".to_owned(),
             ));
         }
+
         if !names_of(&own).iter().any(|name| name == node_name) {
             return Err(unusable(format!("does not name {node_name:?} among its DNS names")));
         }
         let Some(signer) = authorities.iter().find(|authority| signed_by(&own, authority)) else {
             return Err(unusable(format!("is not signed by a CA in {}", files.ca_file.display())));
         };
-        let (from, until) = (own.validity().not_before.timestamp(), own.validity().not_after.timestamp());
+
+        let from = own.validity().not_before.timestamp();
+        let until = own.validity().not_after.timestamp();
         let now = seconds_since_1970();
         if now < from {
             return Err(unusable(format!("is valid only from {}; check the clock", own.validity().not_before)));
@@ -77,6 +80,7 @@ impl Certificates {
         if now > until {
             return Err(unusable(format!("expired at {}; issue a new one", own.validity().not_after)));
         }
+
         let certificate_authority = fingerprint(signer);
         let trusted_authorities = authorities.iter().chain(&operators).map(fingerprint).collect();
         Ok(Self {

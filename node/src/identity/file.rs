@@ -13,6 +13,10 @@ use super::IdentityError;
 /// Size limit for secrets. Every valid file in the signer directory is far smaller.
 const FILE_MAX_BYTES: u64 = 64 * 1024;
 
+/// The permission bits of a file's group, and of all other users.
+const GROUP_PERMISSIONS: u32 = 0o070;
+const OTHER_PERMISSIONS: u32 = 0o007;
+
 /// Adds the operation and path to an I/O error.
 pub(super) fn io(action: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> IdentityError {
     let path = path.to_owned();
@@ -40,10 +44,11 @@ pub(super) fn read_secret(path: &Path) -> Result<Zeroizing<Vec<u8>>, IdentityErr
     let mut file = File::open(path).map_err(io("open", path))?;
     let metadata = file.metadata().map_err(io("inspect", path))?;
     let mode = metadata.permissions().mode() & 0o777;
-    if mode & 0o007 != 0 {
+
+    if mode & OTHER_PERMISSIONS != 0 {
         return Err(IdentityError::Permissions { path: path.to_owned(), mode });
     }
-    if mode & 0o070 != 0 {
+    if mode & GROUP_PERMISSIONS != 0 {
         file.set_permissions(Permissions::from_mode(0o600))
             .map_err(|_| IdentityError::Permissions { path: path.to_owned(), mode })?;
     }

@@ -80,6 +80,7 @@ impl SignerFolder {
         if missing.is_empty() {
             return Ok(Self { path });
         }
+
         let others = [GENESIS, RECORD, UNSIGNED].into_iter().filter(|name| path.join(name).exists());
         let present: Vec<_> = present.into_iter().copied().chain(others).collect();
         let present = if present.is_empty() { "other files".to_owned() } else { present.join(", ") };
@@ -90,7 +91,8 @@ impl SignerFolder {
     /// Moves the directory aside, so that the next start generates new keys. `order` is an idempotency key: returns
     /// false if it was already used.
     pub fn set_aside(data_dir: &Path, order: &str) -> Result<bool, IdentityError> {
-        let (path, aside) = (data_dir.join(FOLDER), data_dir.join(format!("{REFUSED}{order}")));
+        let path = data_dir.join(FOLDER);
+        let aside = data_dir.join(format!("{REFUSED}{order}"));
         if aside.exists() {
             return Ok(false);
         }
@@ -105,12 +107,14 @@ impl SignerFolder {
         if prepared.exists() {
             fs::remove_dir_all(&prepared).map_err(io("remove", &prepared))?;
         }
+
         DirBuilder::new().mode(0o700).create(&prepared).map_err(io("create", &prepared))?;
         ConsensusKey::generate()?.create(&prepared.join(CONSENSUS_KEY))?;
         TlsKey::generate()?.create(&prepared.join(TLS_KEY))?;
         file::create(&prepared.join(VOLUME), volume_id.as_bytes())?;
         file::create(&prepared.join(UNSIGNED), b"")?;
         file::sync_folder(&prepared)?;
+
         // The rename succeeds if the target is an empty directory, and fails if the target has been filled in the
         // meantime.
         let path = data_dir.join(FOLDER);
@@ -176,7 +180,7 @@ impl SignerFolder {
         match self.pinned_genesis()? {
             Some(pinned) if pinned == given => Ok(()),
             Some(pinned) => Err(IdentityError::OtherGenesis { pinned, given }),
-            None => self.write_pin((GENESIS_NEW, GENESIS), format!("{given}\n").as_bytes()),
+            None => self.write_pin(GENESIS_NEW, GENESIS, format!("{given}\n").as_bytes()),
         }
     }
 
@@ -190,10 +194,12 @@ impl SignerFolder {
                 pinned.push(number.parse::<u64>().map_err(|_| self.damaged_restarts())?);
             }
         }
+
         pinned.sort_unstable();
         if !pinned.iter().copied().eq(1..=pinned.len() as u64) {
             return Err(self.damaged_restarts());
         }
+
         let path = |number: u64| self.path.join(format!("{RESTART}{number}"));
         pinned.into_iter().map(|number| fs::read(path(number)).map_err(io("read", &path(number)))).collect()
     }
@@ -205,17 +211,19 @@ impl SignerFolder {
 
     /// Pins the document of the next restart permanently and durably.
     pub fn pin_restart(&self, number: u64, document: &[u8]) -> Result<(), IdentityError> {
-        self.write_pin((RESTART_NEW, &format!("{RESTART}{number}")), document)
+        self.write_pin(RESTART_NEW, &format!("{RESTART}{number}"), document)
     }
 
     /// Writes a file atomically: writes and syncs a temporary file, then renames it.
-    fn write_pin(&self, (aside, name): (&str, &str), content: &[u8]) -> Result<(), IdentityError> {
-        let (aside, path) = (self.path.join(aside), self.path.join(name));
-        if aside.exists() {
-            fs::remove_file(&aside).map_err(io("remove", &aside))?;
+    fn write_pin(&self, temporary_name: &str, name: &str, content: &[u8]) -> Result<(), IdentityError> {
+        let temporary = self.path.join(temporary_name);
+        let path = self.path.join(name);
+        if temporary.exists() {
+            fs::remove_file(&temporary).map_err(io("remove", &temporary))?;
         }
-        file::create(&aside, content)?;
-        fs::rename(&aside, &path).map_err(io("create", &path))?;
+
+        file::create(&temporary, content)?;
+        fs::rename(&temporary, &path).map_err(io("create", &path))?;
         file::sync_folder(&self.path)
     }
 }

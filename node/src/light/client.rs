@@ -155,13 +155,14 @@ impl LightClient {
     ) -> Result<Self, LightClientError> {
         let age = Duration::from_millis(now.saturating_sub(trust.seen_milliseconds));
         if age > period {
-            let (age_seconds, period_seconds) = (age.as_secs(), period.as_secs());
+            let age_seconds = age.as_secs();
+            let period_seconds = period.as_secs();
             return Err(LightClientError::TooOld { epoch: trust.epoch.epoch(), age_seconds, period_seconds });
         }
-        Ok(Self::made(genesis, trust, sources))
+        Ok(Self::with_trust(genesis, trust, sources))
     }
 
-    fn made(genesis: LoadedGenesis, trust: Trust, sources: Vec<Source>) -> Self {
+    fn with_trust(genesis: LoadedGenesis, trust: Trust, sources: Vec<Source>) -> Self {
         let period_epochs = genesis.genesis.parameters.unbonding_epochs.into();
         let restarts = Restarts::default();
         Self { genesis, period_epochs, trust, before: None, sources, head: None, restarts, skipped_epochs: 0 }
@@ -194,7 +195,7 @@ impl LightClient {
                 Ok(trusted) => {
                     let boundaries = [(epoch.0, digest)].into();
                     let trust = Trust { epoch: trusted, seen_milliseconds: now, boundaries, resume: None };
-                    return Ok(Self::made(genesis, trust, sources));
+                    return Ok(Self::with_trust(genesis, trust, sources));
                 }
                 Err(fault) => source.fault = Some(fault),
             }
@@ -236,6 +237,7 @@ impl LightClient {
         }
         self.sources = sources;
         refused?;
+
         let head = self.head.clone().ok_or_else(|| no_help(&self.sources))?;
         // Use the header's time rather than `now`, so that a node that keeps serving an old head cannot make it look
         // current.
@@ -251,29 +253,31 @@ impl LightClient {
             return Err(Fault::AnotherChain(chain).into());
         }
         self.compare_boundary(source).await?;
+
         for _ in 0..ROUNDS_MAX {
             while self.follow_links(source, start).await? {}
             let headers = Headers::decode(source.headers(None).await?.into()).map_err(lied)?;
             let last = headers.blocks.last().ok_or_else(|| lied(LightError::Count(0)))?;
             let present = self.trust.epoch.epoch();
+
             if last.epoch == present {
                 let verified = self.trust.epoch.headers(&headers, verify_signatures).map_err(lied)?;
                 return verified.into_iter().next_back().map_or(Ok(()), |header| self.take_head(header, source));
             }
+
             if last.epoch > present
                 && let Some(restart) = self.restarts.ending(present)
             {
                 let next = self.trust.epoch.restart(restart).map_err(lied)?;
-                self.skipped_epochs =
-                    self.skipped_epochs.saturating_add(next.epoch().0.saturating_sub(present.next().0));
-                self.trust.resume = Some(std::mem::replace(&mut self.trust.epoch, next));
-                self.before = None;
+                self.enter_restarted_epoch(next);
                 continue;
             }
+
             if last.digest() == self.trust.epoch.below_digest() {
                 // The epoch has only just ended.
                 return self.take_head(self.trust.epoch.below_header(), source);
             }
+
             if last.epoch < present {
                 let walked = self.before.as_ref().filter(|(before, _)| before.epoch() == last.epoch);
                 if let Some((before, _)) = walked {
@@ -285,6 +289,14 @@ impl LightClient {
         Err(lied(format_args!("it serves headers of later epochs without the links to them; {RESTART_HINT}")).into())
     }
 
+    /// Trusts the first epoch after the restart that ends the present one.
+    fn enter_restarted_epoch(&mut self, next: TrustedEpoch) {
+        let skipped = next.epoch().0.saturating_sub(self.trust.epoch.epoch().next().0);
+        self.skipped_epochs = self.skipped_epochs.saturating_add(skipped);
+        self.trust.resume = Some(std::mem::replace(&mut self.trust.epoch, next));
+        self.before = None;
+    }
+
     /// Compares the node's boundary block of the previous epoch with the verified one. If they differ, either the node
     /// or a third of the power is Byzantine.
     async fn compare_boundary(&self, source: &mut Source) -> Result<(), Stop> {
@@ -293,7 +305,8 @@ impl LightClient {
             Err(Fault::Lacks(_)) => return Ok(()),
             link => link?,
         };
-        let (digest, trusted) = (link.block.digest(), self.trust.epoch.below_digest());
+        let digest = link.block.digest();
+        let trusted = self.trust.epoch.below_digest();
         if digest == trusted {
             return Ok(());
         }
@@ -307,23 +320,28 @@ impl LightClient {
             // A link from here leads to an epoch that was announced but never started.
             return Ok(false);
         }
+
         let links = source.links(self.trust.epoch.epoch().0, 0).await?;
         let any = !links.is_empty();
         for bytes in links {
             if self.restarts.ending(self.trust.epoch.epoch()).is_some() {
                 return Ok(false);
             }
+
             let link = Link::decode(bytes.into()).map_err(lied)?;
             let next = self.trust.epoch.advance(&link, verify_signatures).map_err(|error| match error {
                 // A restart can continue from the last block of an epoch although that block was only notarized.
                 LightError::AnotherVote(_) => lied(format_args!("{error}; {RESTART_HINT}")),
                 error => lied(error),
             })?;
+
             let reached = next.epoch();
-            if reached.0.saturating_sub(start.0).saturating_sub(self.skipped_epochs) > self.period_epochs {
+            let crossed_epochs = reached.0.saturating_sub(start.0).saturating_sub(self.skipped_epochs);
+            if crossed_epochs > self.period_epochs {
                 let period = self.period_epochs;
                 return Err(Stop::Refused(Box::new(LightClientError::TooFar { epoch: start, reached, period })));
             }
+
             self.trust.boundaries.insert(link.block.epoch.0, next.below_digest());
             while self.trust.boundaries.len() as u64 > self.period_epochs {
                 self.trust.boundaries.pop_first();
@@ -388,6 +406,7 @@ impl LightClient {
             }
         }
         self.sources = sources;
+
         let (header, source) = found?.ok_or_else(|| no_help(&self.sources))?;
         let failure = proof.verify(header.checkpoint().receipts)?;
         Ok(Proven { proof, failure, header, source })
@@ -401,6 +420,7 @@ impl LightClient {
         let trusted = self.trusted_at(source, epoch).await?;
         let verified = trusted.headers(&headers, verify_signatures).map_err(lied)?;
         let header = verified.into_iter().next().ok_or_else(|| lied(LightError::Count(0)))?;
+
         let named = header.checkpoint().height;
         if named.0 == checkpoint {
             return Ok(header);
@@ -415,6 +435,7 @@ impl LightClient {
         if epoch == present {
             return Ok(self.trust.epoch.clone());
         }
+
         let out_of_reach = || Stop::Refused(Box::new(LightClientError::OutOfReach(epoch)));
         if epoch > present {
             return Err(Fault::Lacks(format!(
@@ -422,10 +443,12 @@ impl LightClient {
             ))
             .into());
         }
+
         // Validators that left longer ago can sign a conflicting header of that epoch at no cost.
         if present.0 - epoch.0 > self.period_epochs {
             return Err(out_of_reach());
         }
+
         // The first epoch after a restart is reached from the one that it ended.
         let restart = self.restarts.beginning(epoch);
         let from = restart.map_or(epoch, |restart| restart.block.epoch);
@@ -436,6 +459,7 @@ impl LightClient {
         } else {
             genesis_epoch(&self.genesis).map_err(|error| Stop::Refused(Box::new(error.into())))?
         };
+
         let trusted = trusted.in_domain(self.restarts.domain(self.genesis.hash, from));
         Ok(restart.map_or(Ok(trusted.clone()), |restart| trusted.restart(restart)).map_err(lied)?)
     }
@@ -457,9 +481,14 @@ impl From<Fault> for Stop {
 
 /// Builds a fork error. `block` is the second node's block.
 fn fork(first: &str, second: &Source, block: &Block, first_digest: Digest) -> Stop {
-    let (first, second) = (first.to_owned(), second.url().to_owned());
-    let (height, epoch, second_digest) = (block.height, block.epoch, block.digest());
-    let fork = Fork { first, second, height, epoch, first_digest, second_digest };
+    let fork = Fork {
+        first: first.to_owned(),
+        second: second.url().to_owned(),
+        height: block.height,
+        epoch: block.epoch,
+        first_digest,
+        second_digest: block.digest(),
+    };
     Stop::Refused(Box::new(Box::new(fork).into()))
 }
 

@@ -92,6 +92,24 @@ struct TrustedValidator {
     reputation: u16,
 }
 
+impl TrustedValidator {
+    fn of(member: &Member) -> Self {
+        Self {
+            public_key: hex::encode(member.key.0),
+            power: member.power.0.to_string(),
+            reputation: member.reputation.get(),
+        }
+    }
+
+    /// Returns `None` if a field is invalid.
+    fn to_member(&self) -> Option<Member> {
+        let key = PublicKey(decode_hex(&self.public_key)?);
+        let power = Power(self.power.parse().ok()?);
+        let reputation = Reputation::new(self.reputation)?;
+        Some(Member { key, power, reputation })
+    }
+}
+
 /// Epoch 0, as the genesis names it.
 pub fn genesis_epoch(genesis: &LoadedGenesis) -> Result<TrustedEpoch, LightError> {
     let members = genesis.validators.iter();
@@ -129,15 +147,20 @@ impl Trust {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(io("read", path)(error)),
         };
+
         let damaged = |what: String| TrustError::Damaged { path: path.to_owned(), what };
         let file: TrustFile = serde_json::from_slice(&text).map_err(|error| damaged(error.to_string()))?;
         if file.version != VERSION {
             return Err(damaged(format!("version {} is not supported", file.version)));
         }
         if file.genesis_hash != genesis.hash.to_string() {
-            let (path, found, wanted) = (path.to_owned(), file.genesis_hash, genesis.hash);
-            return Err(TrustError::AnotherChain { path, found, wanted });
+            return Err(TrustError::AnotherChain {
+                path: path.to_owned(),
+                found: file.genesis_hash,
+                wanted: genesis.hash,
+            });
         }
+
         Self::read(file, genesis).map(Some).map_err(damaged)
     }
 
@@ -146,6 +169,7 @@ impl Trust {
         let digest = |(epoch, text): (u64, String)| Some((epoch, Digest(decode_hex(&text)?)));
         let boundaries: Option<BTreeMap<u64, Digest>> = boundaries.into_iter().map(digest).collect();
         let boundaries = boundaries.ok_or("a boundary is not a valid digest")?;
+
         let trusted = match boundary {
             None => genesis_epoch(genesis).map_err(|error| error.to_string())?,
             Some(boundary) => {
@@ -153,18 +177,15 @@ impl Trust {
                 let mut reader = Reader::new(bytes.into());
                 let block = reader.block().and_then(|block| reader.end().map(|()| block));
                 let block = block.map_err(|error| format!("the boundary block: {error}"))?;
-                let member = |validator: TrustedValidator| {
-                    let (key, power) = (decode_hex(&validator.public_key)?, validator.power.parse().ok()?);
-                    let reputation = Reputation::new(validator.reputation)?;
-                    Some(Member { key: PublicKey(key), power: Power(power), reputation })
-                };
-                let next: Option<Vec<Member>> = validators.into_iter().map(member).collect();
+
+                let next: Option<Vec<Member>> = validators.iter().map(TrustedValidator::to_member).collect();
                 let next = next.ok_or("a validator has an invalid key, power or reputation")?;
                 // The digest is stored separately, so that a modified block is not accepted as the trusted one.
                 let trusted = boundaries.get(&block.epoch.0).copied().ok_or("its own boundary is missing")?;
                 TrustedEpoch::anchor(chain_rules(genesis), trusted, block, next).map_err(|error| error.to_string())?
             }
         };
+
         if trusted.epoch().0 != epoch {
             return Err(format!("it names epoch {epoch} and holds epoch {}", trusted.epoch()));
         }
@@ -180,22 +201,17 @@ impl Trust {
             bytes.put_block(below);
             hex::encode(bytes)
         });
-        let validators = kept.members().iter();
+
         let file = TrustFile {
             version: VERSION,
             genesis_hash: genesis.hash.to_string(),
             epoch: kept.epoch().0,
             seen_milliseconds: self.seen_milliseconds,
             boundary,
-            validators: validators
-                .map(|Member { key, power, reputation }| TrustedValidator {
-                    public_key: hex::encode(key.0),
-                    power: power.0.to_string(),
-                    reputation: reputation.get(),
-                })
-                .collect(),
+            validators: kept.members().iter().map(TrustedValidator::of).collect(),
             boundaries: self.boundaries.iter().map(|(epoch, digest)| (*epoch, digest.to_string())).collect(),
         };
+
         let text = serde_json::to_vec_pretty(&file).map_err(|error| io("encode", path)(error.into()))?;
         folder::replace_file(path, &text, folder::DEFAULT_MODE).map_err(io("write", path))?;
         folder::sync_parent(path).map_err(io("sync the directory of", path))

@@ -36,9 +36,11 @@ pub fn apply(configuration: &Configuration, document: RestartDocument) -> Result
     volume.signer.pin_genesis(volume.genesis.hash)?;
     let restart = document.check(&volume.genesis)?;
     let number = restart.document.number;
+
     if let Some(known) = volume.pinned.get(number) {
         if known.hash != restart.hash {
-            let (pinned, given) = (known.hash.to_string(), restart.hash.to_string());
+            let pinned = known.hash.to_string();
+            let given = restart.hash.to_string();
             return Err(RecoveryError::AnotherPinned { number, pinned, given });
         }
         if restart.ledger.signers.is_subset(&known.ledger.signers) {
@@ -49,12 +51,14 @@ pub fn apply(configuration: &Configuration, document: RestartDocument) -> Result
         volume.signer.pin_restart(number, &joined.document.to_file())?;
         return Ok(Applied::Signed);
     }
+
     if number != volume.pinned.count() + 1 {
         return Err(RecoveryError::OutOfOrder { given: number, pinned: volume.pinned.count() });
     }
     restart.follows(volume.pinned.last(), volume.genesis.hash)?;
     check_record(volume.record()?.as_ref(), &restart)?;
     let applied = confirm(&volume, &restart)?;
+
     raise_floor(configuration, restart.consensus.epoch)?;
     let file = restart.document.to_file();
     volume.pinned.push(restart)?;
@@ -67,13 +71,16 @@ fn check_record(record: Option<&SigningRecord>, restart: &CheckedRestart) -> Res
     let Some(record) = record else { return Ok(()) };
     let (epoch, view) = record.latest();
     // An interrupted attempt leaves exactly this floor.
-    if (epoch, view) != (restart.consensus.epoch, View(0)) && epoch >= restart.consensus.epoch {
+    let is_own_floor = (epoch, view) == (restart.consensus.epoch, View(0));
+    if !is_own_floor && epoch >= restart.consensus.epoch {
         return Err(RecoveryError::Contradicts(format!(
             "this key has signed in epoch {epoch}, and the document begins epoch {}: draft it again with the report of this node",
             restart.consensus.epoch
         )));
     }
-    let (chosen, block) = ((restart.consensus.block.epoch, restart.consensus.certificate.view()), restart.ledger.block);
+
+    let chosen = (restart.consensus.block.epoch, restart.consensus.certificate.view());
+    let block = restart.ledger.block;
     if let Some(vote) = highest_finalize(record).filter(|vote| (vote.epoch, vote.view) > chosen && vote.digest != block)
         && !restart.document.may_lose_finality
     {
@@ -94,10 +101,12 @@ fn confirm(volume: &Volume, restart: &CheckedRestart) -> Result<Applied, Recover
     pinned.push(restart.clone())?;
     pinned.check_blocks(&blocks)?;
     drop(blocks);
+
     let last = &restart.consensus.block;
     let Some(survey) = volume.survey(Some(last.digest()))? else { return Ok(Applied::Unconfirmed) };
     // A node that is behind may still know the validator set.
     let Some(set) = survey.ledger.validators_of_epoch(last.epoch.0) else { return Ok(Applied::Unconfirmed) };
+
     // Its key lists may be outdated. It still refuses what they do not approve, because a pin is permanent.
     restart.ledger.weigh(&set, |owner| survey.ledger.owner_keys(owner)).map_err(|error| match error {
         RestartError::Owners { .. } if survey.best != *last => RecoveryError::Contradicts(format!(
@@ -107,6 +116,7 @@ fn confirm(volume: &Volume, restart: &CheckedRestart) -> Result<Applied, Recover
         )),
         error => error.into(),
     })?;
+
     check_certificate(volume, restart, &set)?;
     if survey.best != *last {
         return Ok(Applied::Unconfirmed);
@@ -117,14 +127,17 @@ fn confirm(volume: &Volume, restart: &CheckedRestart) -> Result<Applied, Recover
 
 fn check_certificate(volume: &Volume, restart: &CheckedRestart, set: &ValidatorSetRecord) -> Result<(), RecoveryError> {
     let certificate = &restart.consensus.certificate;
-    let (epoch, voters) = (restart.consensus.block.epoch, set.voters());
+    let epoch = restart.consensus.block.epoch;
+    let voters = set.voters();
     let wrong = |what: &str| Err(RecoveryError::Contradicts(format!("the document's certificate {what}")));
     let Ok(powers) = ValidatorSet::new(set.members.iter().map(|member| Power(member.power)).collect()) else {
         return wrong("belongs to an invalid validator set");
     };
+
     if !certificate.is_well_formed(epoch, &powers) {
         return wrong("carries no quorum");
     }
+
     let domain = volume.pinned.consensus().domain(volume.genesis.hash, epoch);
     let message = certificate.vote.signed_bytes(domain);
     let check = |(signer, signature): &(bizra_simplex::types::ValidatorIndex, _)| {

@@ -210,14 +210,18 @@ impl RestartDocument {
             return Err(field("version", format!("is {}; this build reads {VERSION}", self.version)));
         }
         if self.chain_id != genesis.genesis.chain_id || hash_of("genesisHash", &self.genesis_hash)? != genesis.hash {
-            let (chain, ours) = (&self.chain_id, genesis.hash);
-            let what = format!("is for chain {chain} and does not match the given genesis {ours}. {EXACT_GENESIS}");
+            let what = format!(
+                "is for chain {} and does not match the given genesis {}. {EXACT_GENESIS}",
+                self.chain_id, genesis.hash
+            );
             return Err(field("genesisHash", what));
         }
+
         let previous = hash_of("previous", &self.previous)?;
         if self.number == 0 || (self.number == 1 && previous != genesis.hash) {
             return Err(field("previous", "must be the genesis hash in restart 1, the first"));
         }
+
         let (block, certificate) = decode_pair(&self.block, &self.certificate)?;
         let block_hash = block.digest();
         if (block.height.0, block_hash) != (self.height, hash_of("blockHash", &self.block_hash)?) {
@@ -227,10 +231,12 @@ impl RestartDocument {
         if !(RESTART_EPOCHS..=EPOCHS_AHEAD_MAX).contains(&epochs) {
             return Err(field("epoch", format!("must be {RESTART_EPOCHS} to {EPOCHS_AHEAD_MAX} above the block's")));
         }
+
         let state = hash_of("stateCommitment", &self.state_commitment)?;
         let members = self.members(genesis)?;
         let hash = self.hash(previous, &block, &certificate, state, &members)?;
         let signers = self.signers(hash)?;
+
         let epoch = Epoch(self.epoch);
         let ledger = LedgerRestart {
             number: self.number,
@@ -280,6 +286,7 @@ impl RestartDocument {
             bytes.extend_from_slice(&(part.len() as u64).to_be_bytes());
             bytes.extend_from_slice(part);
         };
+
         let mut encoded = Vec::new();
         put(self.chain_id.as_bytes());
         put(&hash_of("genesisHash", &self.genesis_hash)?.0);
@@ -294,6 +301,7 @@ impl RestartDocument {
         put(&self.epoch.to_be_bytes());
         put(&[u8::from(self.may_lose_finality)]);
         put(&(members.len() as u64).to_be_bytes());
+
         for (member, validator) in members.iter().zip(&self.validators) {
             put(&member.owner.0);
             put(member.name.as_bytes());
@@ -305,6 +313,7 @@ impl RestartDocument {
         if let Some(nonce) = &self.nonce {
             put(&hash_of("nonce", nonce)?.0);
         }
+
         Ok(Digest(Sha256::digest(&bytes).into()))
     }
 
@@ -380,11 +389,14 @@ impl CheckedRestart {
         if self.previous != before.map_or(genesis_hash, |before| before.hash) {
             return wrong("it names another document before it");
         }
+
         let Some(before) = before else { return Ok(()) };
-        let (last, block) = (&before.consensus, &self.consensus.block);
+        let last = &before.consensus;
+        let block = &self.consensus.block;
         // Either the chain continued after the previous restart, or no block after that restart became final.
-        let again = block.digest() == last.block.digest();
-        if !again && (block.epoch < last.epoch || block.height <= last.block.height) {
+        let is_same_block = block.digest() == last.block.digest();
+        let has_continued = block.epoch >= last.epoch && block.height > last.block.height;
+        if !is_same_block && !has_continued {
             return wrong("its block is not above the one of that restart");
         }
         if self.consensus.epoch.0 < last.epoch.0.saturating_add(RESTART_EPOCHS) {

@@ -5,7 +5,7 @@ use bizra_proto::ceremony::GenesisValidator;
 use bizra_simplex::{Block, Certificate, Thresholds};
 
 use super::document::{DocumentError, RestartDocument, decode_pair};
-use super::report::{Report, ReportedFinalize, ReportedVote};
+use super::report::{Report, ReportedFinalize, ReportedValidator, ReportedVote};
 
 /// A draft, and what its signers should know of it.
 #[derive(Clone, Debug)]
@@ -99,21 +99,14 @@ pub fn draft(
     for other in &read {
         agree(best, other)?;
     }
-    let mut keys: Vec<&str> = reports.iter().map(|report| report.public_key.as_str()).collect();
-    keys.sort_unstable();
-    if let Some(twice) = keys.windows(2).find(|pair| pair[0] == pair[1]) {
-        let report = reports.iter().find(|report| report.public_key == twice[0]).unwrap_or(best.report);
-        return Err(of(report, "its key appears in two reports; pass one report per node"));
-    }
-    let chosen = ReportedVote { epoch: best.block.epoch.0, view: best.certificate.view().0 };
-    let power = |reporting: bool| {
-        let counted = best.report.validators.iter();
-        let attests = |key: &String| reports.iter().any(|report| report.public_key == *key && !report.is_copy);
-        let counted = counted.filter(|validator| !reporting || attests(&validator.public_key));
-        counted.fold(0_u64, |sum, validator| sum.saturating_add(validator.power))
-    };
-    let (reporting, total) = (power(true), power(false));
+    require_distinct_keys(reports, best.report)?;
+
+    let validators_of_best = &best.report.validators;
+    let total = total_power(validators_of_best.iter());
+    let reporting = total_power(validators_of_best.iter().filter(|validator| has_reported(reports, validator)));
+
     // The last block of an epoch may be voted for in several views (E2).
+    let chosen = ReportedVote { epoch: best.block.epoch.0, view: best.certificate.view().0 };
     let hash = best.block.digest().to_string();
     let above = |vote: &ReportedFinalize| vote.at > chosen && vote.block != hash;
     let voted_above = reports.iter().find(|report| report.latest_finalize.as_ref().is_some_and(above));
@@ -129,9 +122,11 @@ pub fn draft(
             "the validators that report from their original volumes have power {reporting} of {total}, less than a third"
         ))
     };
+
     if let Some(what) = doubt.filter(|_| !may_lose_finality) {
         return Err(DraftError::MayLoseFinality { what, height: best.block.height.0 });
     }
+
     let latest = reports.iter().filter_map(|report| report.latest_vote).map(|vote| vote.epoch).max();
     let document = RestartDocument {
         version: RestartDocument::VERSION,
@@ -153,6 +148,24 @@ pub fn draft(
     Ok(Draft { document, reporting, total })
 }
 
+fn require_distinct_keys(reports: &[Report], best: &Report) -> Result<(), DraftError> {
+    let mut keys: Vec<&str> = reports.iter().map(|report| report.public_key.as_str()).collect();
+    keys.sort_unstable();
+
+    let Some(twice) = keys.windows(2).find(|pair| pair[0] == pair[1]) else { return Ok(()) };
+    let report = reports.iter().find(|report| report.public_key == twice[0]).unwrap_or(best);
+    Err(of(report, "its key appears in two reports; pass one report per node"))
+}
+
+/// Returns true if the validator has reported from its original volume.
+fn has_reported(reports: &[Report], validator: &ReportedValidator) -> bool {
+    reports.iter().any(|report| report.public_key == validator.public_key && !report.is_copy)
+}
+
+fn total_power<'a>(validators: impl Iterator<Item = &'a ReportedValidator>) -> u64 {
+    validators.map(|validator| validator.power).fold(0, u64::saturating_add)
+}
+
 fn nonce() -> Result<String, DraftError> {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes).map_err(DraftError::Random)?;
@@ -161,36 +174,38 @@ fn nonce() -> Result<String, DraftError> {
 
 /// Rejects reports that describe different chains.
 fn agree(best: &Read<'_>, other: &Read<'_>) -> Result<(), DraftError> {
-    let (a, b) = (best.report, other.report);
-    if (&a.chain_id, &a.genesis_hash) != (&b.chain_id, &b.genesis_hash) {
-        return Err(of(b, format!("it is for a different chain than the report of {}", a.node_name)));
+    let best = best.report;
+    let other = other.report;
+    let best_node = &best.node_name;
+
+    if best.chain_id != other.chain_id || best.genesis_hash != other.genesis_hash {
+        return Err(of(other, format!("it is for a different chain than the report of {best_node}")));
     }
-    if (a.restarts, &a.previous) != (b.restarts, &b.previous) {
-        let (here, there) = (b.restarts, a.restarts);
-        return Err(of(
-            b,
-            format!("its {here} pinned restarts differ from those of {}, which has {there}", a.node_name),
-        ));
+    if best.restarts != other.restarts || best.previous != other.previous {
+        let what = format!(
+            "its {} pinned restarts differ from those of {best_node}, which has {}",
+            other.restarts, best.restarts
+        );
+        return Err(of(other, what));
     }
+
     // The other node's final block must be an ancestor of the best block, as far back as the best report reaches.
-    let above = b.finalized_height.checked_sub(a.finalized_height);
+    let height = other.finalized_height;
+    let above = height.checked_sub(best.finalized_height);
     let Some(above) = above.and_then(|above| usize::try_from(above).ok()) else { return Ok(()) };
-    let there = match above.checked_sub(1) {
-        None => Some(&a.finalized_hash),
-        Some(index) => a.above.get(index),
+    let ancestor = match above.checked_sub(1) {
+        None => Some(&best.finalized_hash),
+        Some(index) => best.above.get(index),
     };
-    if there != Some(&b.finalized_hash) {
-        let height = b.finalized_height;
-        return Err(of(
-            b,
-            format!(
-                "its final block at height {height} is not an ancestor of the best block, reported by {}",
-                a.node_name
-            ),
-        ));
+    if ancestor != Some(&other.finalized_hash) {
+        let what =
+            format!("its final block at height {height} is not an ancestor of the best block, reported by {best_node}");
+        return Err(of(other, what));
     }
-    if a.height == b.height && a.block == b.block && a.state_commitment != b.state_commitment {
-        return Err(of(b, format!("it computes a different state after block {} than {}", a.height, a.node_name)));
+
+    let is_same_block = best.height == other.height && best.block == other.block;
+    if is_same_block && best.state_commitment != other.state_commitment {
+        return Err(of(other, format!("it computes a different state after block {} than {best_node}", best.height)));
     }
     Ok(())
 }

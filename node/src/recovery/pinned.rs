@@ -102,7 +102,8 @@ impl PinnedRestarts {
     /// Rejects a database whose finalized blocks conflict with a restart.
     pub fn check_blocks(&self, blocks: &BlockStore) -> Result<(), RecoveryError> {
         for restart in &self.restarts {
-            let (last, epoch) = (&restart.consensus.block, restart.consensus.epoch);
+            let last = &restart.consensus.block;
+            let epoch = restart.consensus.epoch;
             let number = restart.document.number;
             let (height, digest) = blocks.finalized();
             let other = match height.cmp(&last.height) {
@@ -116,6 +117,7 @@ impl PinnedRestarts {
                     at.filter(|at| *at != last.digest()).or(next.map(|next| next.digest()))
                 }
             };
+
             if let Some(other) = other {
                 return Err(RecoveryError::Contradicts(format!(
                     "restart {number} is after block {} at height {}, and this node has finalized block {other} at \

@@ -121,10 +121,12 @@ pub fn report(configuration: &Configuration) -> Result<Report, RecoveryError> {
     if let Some((_, blocks)) = volume.blocks()? {
         volume.pinned.check_blocks(&blocks)?;
     }
+
     let record = volume.record()?;
     let survey = volume.survey(None)?.ok_or_else(no_chain)?;
     let is_other_volume = volume.signer.volume_id()? != configuration.volume_id;
     let has_signed_elsewhere = record.as_ref().is_some_and(|record| record.signed_elsewhere().is_some());
+
     let hex = |digest: Digest| digest.to_string();
     let mut validators = Vec::new();
     for member in &survey.set.members {
@@ -137,6 +139,7 @@ pub fn report(configuration: &Configuration) -> Result<Report, RecoveryError> {
             owner_keys: (keys != KeyList::initial(member.owner)).then(|| hex::encode(keys.encode())),
         });
     }
+
     Ok(Report {
         version: Report::VERSION,
         chain_id: volume.genesis.genesis.chain_id.clone(),

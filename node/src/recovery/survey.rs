@@ -99,22 +99,23 @@ impl Volume {
         let mut ledger = ChainStore::open(blocks.clone(), &self.genesis, self.pinned.ledger(), None)?.into_ledger();
         // Never committed.
         let mut writes = database.writes();
+
         let missing = |height: Height| {
             RecoveryError::Contradicts(format!(
                 "block {height} is final, but one of its batches is missing because this node was catching up; start \
                  it again alongside another survivor, or proceed without its report"
             ))
         };
-        for height in ledger.executed().0 + 1..=finalized.height().0 {
-            let block =
-                blocks.get(Height(height))?.map(|stored| stored.block).ok_or_else(|| missing(Height(height)))?;
+        for height in (ledger.executed().0 + 1..=finalized.height().0).map(Height) {
+            let block = blocks.get(height)?.map(|stored| stored.block).ok_or_else(|| missing(height))?;
             match bodies(&blocks, &block)? {
                 Some(bodies) => drop(ledger.execute(&block, &bodies, &mut writes)?),
                 // This node cannot confirm anything. It runs the comparison once it has caught up.
                 None if stop_at.is_some() => return Ok(None),
-                None => return Err(missing(Height(height))),
+                None => return Err(missing(height)),
             }
         }
+
         let mut survey = Survey {
             best: finalized.block.clone(),
             certificate,
@@ -126,6 +127,7 @@ impl Volume {
         if stop_at == Some(survey.finalized.digest) {
             return Ok(Some(survey));
         }
+
         if let Some((path, certificate)) = self.highest_notarized(&blocks, &survey.finalized, stop_at)? {
             for (block, bodies) in &path {
                 survey.ledger.execute(block, bodies, &mut writes)?;
@@ -151,13 +153,16 @@ impl Volume {
         let epoch = self.pinned.consensus().after(&finalized.block).unwrap_or(finalized.block.epoch);
         // Views restart in a new epoch.
         let above = if epoch == finalized.block.epoch { finalized.view } else { View(0) };
-        let (mut candidates, mut certificates) = (BTreeMap::new(), Vec::new());
+
+        let mut candidates = BTreeMap::new();
+        let mut certificates = Vec::new();
         for record in blocks.records()? {
             match record {
                 Record::Block(block) => drop(candidates.insert(block.digest(), block)),
                 Record::Certificate(certificate) => certificates.push(certificate),
             }
         }
+
         certificates.retain(|certificate| {
             let Vote { epoch: of, view, kind, digest } = certificate.vote;
             of == epoch
@@ -165,6 +170,7 @@ impl Volume {
                 && matches!(kind, VoteKind::Notarize | VoteKind::Finalize)
                 && stop_at.is_none_or(|stop_at| digest == stop_at)
         });
+
         certificates.sort_by_key(|certificate| std::cmp::Reverse((certificate.view(), certificate.vote.kind)));
         for certificate in certificates {
             if let Some(path) = path(blocks, &candidates, finalized, certificate.vote.digest)? {
@@ -189,7 +195,8 @@ fn path(
     finalized: &Anchor,
     tip: Digest,
 ) -> Result<Option<Path>, RecoveryError> {
-    let (mut path, mut at) = (Vec::new(), tip);
+    let mut path = Vec::new();
+    let mut at = tip;
     while at != finalized.digest {
         // The height decreases at every step, so the loop terminates.
         let Some(block) = candidates.get(&at).filter(|block| block.height > finalized.height()) else {
