@@ -43,22 +43,26 @@ fn check_links(
     let wrong = |epoch: Epoch, what: &dyn std::fmt::Display| {
         VerifyError::Index(format!("the link from epoch {epoch} to the next is invalid: {what}"))
     };
+
     let last = store.get(executed)?.map(|stored| stored.block);
     let ended = last.map_or(0, |block| block.epoch.0 + u64::from(block.boundary.is_some()));
     let mut trusted = genesis_epoch(genesis).map_err(|error| wrong(Epoch(0), &error))?;
     let gap = store.link_gap()?.unwrap_or_default();
+
     while trusted.epoch().0 < ended {
         let epoch = trusted.epoch();
         if let Some(restart) = restarts.ending(epoch) {
             trusted = trusted.restart(restart).map_err(|error| wrong(epoch, &error))?;
             continue;
         }
+
         let link = store.links_across_gap(epoch, 1)?.pop().ok_or_else(|| wrong(epoch, &"it is missing"))?;
         let link = Link::decode(link).map_err(|error| wrong(epoch, &error))?;
         let stored = store.get(link.block.height)?;
         if stored.is_some_and(|stored| stored.block != link.block) {
             return Err(wrong(epoch, &"it refers to a block other than the stored one"));
         }
+
         let follow = if gap.contains(&epoch) { TrustedEpoch::skip } else { TrustedEpoch::advance };
         trusted = follow(&trusted, &link, verify_signatures).map_err(|error| wrong(epoch, &error))?;
     }
@@ -77,6 +81,7 @@ pub fn verify_indexes(
 ) -> Result<IndexReport, VerifyError> {
     let mut report = IndexReport::default();
     let links = check_links(store, genesis, restarts, executed)?;
+
     for item in store.entries(Family::Blocks)? {
         let (key, _) = item?;
         report.blocks += 1;
@@ -84,6 +89,7 @@ pub fn verify_indexes(
             return Err(wrong(Family::Blocks, &key, &what));
         }
     }
+
     let mut checks = Keys::new(genesis.hash, restarts.clone());
     let payloads = PayloadVerifier::new(ChainId::new(&genesis.genesis.chain_id).ok_or(VerifyError::ChainId)?);
     for item in store.entries(Family::Batches)? {
@@ -93,6 +99,7 @@ pub fn verify_indexes(
             return Err(wrong(Family::Batches, &key, &what));
         }
     }
+
     for item in store.entries(Family::Consensus)? {
         let (key, value) = item?;
         report.consensus += 1;
@@ -133,6 +140,7 @@ fn check_block_entry(store: &BlockStore, key: &[u8], oldest: Height, links: u64)
     if key == keys::LAST_FINALIZED || key == keys::LINK_GAP {
         return Ok(Ok(()));
     }
+
     let height = match (key.first(), height_in(key), digest_in(key)) {
         (Some(&(keys::BLOCK | keys::FINALIZATION)), Some(height), _) => height,
         (Some(&keys::HEIGHT_OF), _, Some(digest)) => match store.height_of(digest)? {
@@ -145,11 +153,13 @@ fn check_block_entry(store: &BlockStore, key: &[u8], oldest: Height, links: u64)
     if height > store.finalized().0 || height == Height(0) {
         return invalid("belongs to a block that is not finalized");
     }
+
     let Some(stored) = store.get(height)? else { return invalid("belongs to a missing block") };
     let digest = stored.block.digest();
     if key.first() == Some(&keys::HEIGHT_OF) && digest_in(key) != Some(digest) {
         return invalid("points to the height of a different block");
     }
+
     if height < oldest {
         // Not verified as part of the chain. It is retained for light clients or as the base of a snapshot.
         let certificate = store.finalization(height)?;
@@ -178,6 +188,7 @@ fn check_batch_entry(
 ) -> Checked {
     let Some(digest) = digest_in(key) else { return invalid("has an unknown key type") };
     let ordered = store.ordered_at(digest)?;
+
     match key.first() {
         Some(&keys::BLOCK) => {
             let Some(batch) = store.batch(digest)? else { return invalid("is missing") };
@@ -220,14 +231,17 @@ fn signed_by_key(key: PublicKey, vote: &SignedVote, domain: Digest) -> bool {
     VerificationKey::try_from(key.0).is_ok_and(|key| key.verify(&signature, &message).is_ok())
 }
 
+/// True if the vote's signer index belongs to this key, or its epoch is unknown. The index is not signed.
+fn is_signer(key: PublicKey, vote: &SignedVote, sets: Sets<'_>) -> bool {
+    let Some(set) = sets(vote.vote.epoch) else { return true };
+    set.members.get(usize::from(vote.signer.0)).is_some_and(|member| member.consensus_key == key.0)
+}
+
+fn is_vote_of(key: PublicKey, vote: &SignedVote, domain: Digest, sets: Sets<'_>) -> bool {
+    signed_by_key(key, vote, domain) && is_signer(key, vote, sets)
+}
+
 fn check_consensus_entry(key: &[u8], value: Vec<u8>, checks: &mut Keys, sets: Sets<'_>) -> Checked {
-    // The index of a signer is not part of what it signed.
-    let is_of = |key: PublicKey, vote: &SignedVote| {
-        let set = sets(vote.vote.epoch);
-        set.is_none_or(|set| {
-            set.members.get(usize::from(vote.signer.0)).is_some_and(|member| member.consensus_key == key.0)
-        })
-    };
     match key.first() {
         Some(&keys::BLOCK) => {
             let Record::Block(block) = super::store::decode_record(keys::BLOCK, value)? else {
@@ -250,20 +264,17 @@ fn check_consensus_entry(key: &[u8], value: Vec<u8>, checks: &mut Keys, sets: Se
         }
         Some(&keys::VOTE) => {
             let (public, vote) = super::store::decode_vote(value)?;
-            if keys::vote(public) != key
-                || !signed_by_key(public, &vote, checks.domain(vote.vote.epoch))
-                || !is_of(public, &vote)
-            {
+            if keys::vote(public) != key || !is_vote_of(public, &vote, checks.domain(vote.vote.epoch), sets) {
                 return invalid("is not a vote signed by its key");
             }
         }
         Some(&keys::EVIDENCE) => {
             let (public, evidence) = super::store::decode_evidence(value)?;
-            let domain = checks.domain(evidence.of().0);
-            let valid = [&evidence.first, &evidence.second]
-                .into_iter()
-                .all(|vote| signed_by_key(public, vote, domain) && is_of(public, vote));
-            if keys::evidence(public, evidence.of().0) != key || !valid || !evidence.is_well_formed() {
+            let epoch = evidence.of().0;
+            let domain = checks.domain(epoch);
+            let are_signed =
+                is_vote_of(public, &evidence.first, domain, sets) && is_vote_of(public, &evidence.second, domain, sets);
+            if keys::evidence(public, epoch) != key || !are_signed || !evidence.is_well_formed() {
                 return invalid("is not equivocation evidence signed by its key");
             }
         }

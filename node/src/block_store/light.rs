@@ -45,7 +45,9 @@ impl BlockStore {
     /// Like [`Self::links`], but within the gap it returns the next links that are stored.
     pub fn links_across_gap(&self, from: Epoch, limit: usize) -> Result<Vec<Bytes>, StorageError> {
         let Some(gap) = self.link_gap()?.filter(|gap| gap.contains(&from)) else { return self.links(from, limit) };
-        let (first, last) = (keys::link(from), keys::link(gap.end));
+
+        let first = keys::link(from);
+        let last = keys::link(gap.end);
         let entries = self.database().scan(Family::Blocks, &first)?;
         let entries = entries.take_while(|entry| entry.as_ref().ok().is_none_or(|(key, _)| **key <= *last));
         entries.take(limit).map(|entry| Ok(entry?.1.into())).collect()
@@ -89,16 +91,23 @@ impl BlockStore {
     /// height that is kept.
     pub fn naming(&self, checkpoint: Height, oldest: Height) -> Result<Option<Height>, StorageError> {
         // The checkpoint height in headers never decreases from one block to the next.
-        let (mut low, (mut high, _)) = (checkpoint.next().max(oldest), self.finalized());
-        let named = |height| Ok::<_, StorageError>(self.get(height)?.map(|stored| stored.block.checkpoint.height));
+        let mut low = checkpoint.next().max(oldest);
+        let (mut high, _) = self.finalized();
         while low < high {
             let middle = Height(low.0 + (high.0 - low.0) / 2);
-            match named(middle)? {
+            match self.named_checkpoint(middle)? {
                 Some(name) if name >= checkpoint => high = middle,
                 _ => low = middle.next(),
             }
         }
-        Ok((low == high && named(low)? == Some(checkpoint)).then_some(low))
+
+        let is_found = low == high && self.named_checkpoint(low)? == Some(checkpoint);
+        Ok(is_found.then_some(low))
+    }
+
+    /// The height of the checkpoint that a finalized header names, if the block is kept.
+    fn named_checkpoint(&self, height: Height) -> Result<Option<Height>, StorageError> {
+        Ok(self.get(height)?.map(|stored| stored.block.checkpoint.height))
     }
 }
 

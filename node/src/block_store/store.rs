@@ -17,6 +17,9 @@ use crate::storage::{Database, Entry, Family, StorageError, Writes};
 /// Version byte of every stored value.
 const FORMAT: u8 = 1;
 
+/// Space reserved for the fields of a stored batch other than its payload.
+const BATCH_OVERHEAD_BYTES: usize = 96;
+
 /// A finalized block and the view of the certificate that finalized it or a descendant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredBlock {
@@ -58,8 +61,7 @@ impl LiveRecords {
     /// Removes the records that a finalized block of this height and view makes obsolete, and returns their keys.
     fn take_obsolete(&mut self, height: Height, view: View) -> Vec<Vec<u8>> {
         let mut obsolete = Vec::new();
-        let is_below = |(candidate, _): &(Height, Digest)| *candidate <= height;
-        while self.candidates.first().is_some_and(is_below)
+        while self.candidates.first().is_some_and(|(candidate, _)| *candidate <= height)
             && let Some((_, digest)) = self.candidates.pop_first()
         {
             obsolete.push(keys::candidate(digest));
@@ -79,7 +81,10 @@ impl BlockStore {
         let digest = genesis.digest();
         let last = Arc::new(Mutex::new((Height(0), digest)));
         let store = Self { database, genesis, last, live: Arc::default() };
-        store.records()?.iter().for_each(|record| store.live().add(record));
+        for record in store.records()? {
+            store.live().add(&record);
+        }
+
         let last = match store.last_height()? {
             Some(height) => (height, store.require(height)?.block.digest()),
             None => (Height(0), digest),
@@ -94,7 +99,7 @@ impl BlockStore {
 
     fn last_height(&self) -> Result<Option<Height>, StorageError> {
         let value = self.database.get(Family::Blocks, keys::LAST_FINALIZED)?;
-        value.map(|bytes| decode(bytes, |reader| reader.u64().map(Height))).transpose()
+        value.map(|bytes| decode(bytes, read_height)).transpose()
     }
 
     fn live(&self) -> MutexGuard<'_, LiveRecords> {
@@ -111,9 +116,7 @@ impl BlockStore {
             return Ok(Some(StoredBlock { block: self.genesis.clone(), view: View(0) }));
         }
         let value = self.database.get(Family::Blocks, &keys::block(height))?;
-        value
-            .map(|bytes| decode(bytes, |reader| Ok(StoredBlock { view: View(reader.u64()?), block: reader.block()? })))
-            .transpose()
+        value.map(|bytes| decode(bytes, read_stored_block)).transpose()
     }
 
     /// The epoch that the next block belongs to, unless owners restart the chain.
@@ -129,7 +132,7 @@ impl BlockStore {
     /// Height of a finalized block.
     pub fn height_of(&self, block: Digest) -> Result<Option<Height>, StorageError> {
         let value = self.database.get(Family::Blocks, &keys::height_of(block))?;
-        value.map(|bytes| decode(bytes, |reader| reader.u64().map(Height))).transpose()
+        value.map(|bytes| decode(bytes, read_height)).transpose()
     }
 
     /// The finalization of exactly this block, if one was seen.
@@ -147,7 +150,7 @@ impl BlockStore {
     /// Height of the finalized block that orders a batch.
     pub(super) fn ordered_at(&self, batch: Digest) -> Result<Option<Height>, StorageError> {
         let value = self.database.get(Family::Batches, &keys::ordered(batch))?;
-        value.map(|bytes| decode(bytes, |reader| reader.u64().map(Height))).transpose()
+        value.map(|bytes| decode(bytes, read_height)).transpose()
     }
 
     /// True if the batch is in the index of unordered batches.
@@ -205,6 +208,7 @@ impl BlockStore {
             let batch = self.batch(digest)?;
             batches.push(batch.ok_or_else(|| StorageError::Corrupt(format!("batch {digest} is missing")))?);
         }
+
         // Restore the order in which each origin sent its batches.
         batches.sort_by_key(|batch| (batch.sequence, batch.origin));
         Ok(batches)
@@ -316,21 +320,14 @@ impl BlockStore {
     ) -> Result<(), StorageError> {
         let Some(last) = blocks.last() else { return Ok(()) };
         for block in blocks {
-            let digest = block.digest();
-            let mut value = vec![FORMAT];
-            value.extend_from_slice(&certificate.view().0.to_be_bytes());
-            value.put_block(block);
-            writes.put(Family::Blocks, &keys::block(block.height), &value)?;
-            writes.put(Family::Blocks, &keys::height_of(digest), &number(block.height.0))?;
-            for batch in &block.batches {
-                writes.put(Family::Batches, &keys::ordered(*batch), &number(block.height.0))?;
-                writes.delete(Family::Batches, &keys::unordered(*batch))?;
-            }
+            put_finalized(writes, block, certificate.view())?;
         }
+
         let mut value = vec![FORMAT];
         value.put_certificate(certificate);
         writes.put(Family::Blocks, &keys::finalization(last.height), &value)?;
         writes.put(Family::Blocks, keys::LAST_FINALIZED, &number(last.height.0))?;
+
         // View numbers restart after the last block of an epoch, so all records of that epoch are obsolete.
         let (height, view) = match last.boundary {
             Some(_) => (Height(u64::MAX), View(u64::MAX)),
@@ -403,6 +400,29 @@ impl BlockReader for BlockStore {
     }
 }
 
+/// Stores a finalized block and its indexes. `view` is that of the certificate that finalizes it.
+fn put_finalized(writes: &mut Writes<'_>, block: &Block, view: View) -> Result<(), StorageError> {
+    let mut value = vec![FORMAT];
+    value.extend_from_slice(&view.0.to_be_bytes());
+    value.put_block(block);
+    writes.put(Family::Blocks, &keys::block(block.height), &value)?;
+    writes.put(Family::Blocks, &keys::height_of(block.digest()), &number(block.height.0))?;
+
+    for batch in &block.batches {
+        writes.put(Family::Batches, &keys::ordered(*batch), &number(block.height.0))?;
+        writes.delete(Family::Batches, &keys::unordered(*batch))?;
+    }
+    Ok(())
+}
+
+fn read_height(reader: &mut Reader) -> Result<Height, DecodeError> {
+    reader.u64().map(Height)
+}
+
+fn read_stored_block(reader: &mut Reader) -> Result<StoredBlock, DecodeError> {
+    Ok(StoredBlock { view: View(reader.u64()?), block: reader.block()? })
+}
+
 fn read_vote(reader: &mut Reader) -> Result<(PublicKey, SignedVote), DecodeError> {
     Ok((PublicKey(reader.digest()?.0), reader.signed_vote()?))
 }
@@ -428,7 +448,7 @@ pub(super) fn decode_evidence(value: Vec<u8>) -> Result<(PublicKey, ConflictingV
 }
 
 fn encode_batch(batch: &Batch) -> Vec<u8> {
-    let mut value = Vec::with_capacity(batch.payload.len() + 96);
+    let mut value = Vec::with_capacity(batch.payload.len() + BATCH_OVERHEAD_BYTES);
     value.push(FORMAT);
     value.put_batch(batch);
     value

@@ -114,6 +114,7 @@ impl Keys {
         if !certificate.is_well_formed(epoch, &self.of(epoch, sets)?.set) {
             return Err("its certificate carries no quorum".to_owned());
         }
+
         let message = certificate.vote.signed_bytes(self.domain(epoch));
         for (signer, signature) in &certificate.signatures {
             if !self.signed(epoch, *signer, &message, *signature, sets)? {
@@ -188,30 +189,61 @@ impl<'a> ChainCheck<'a> {
     pub fn block(&mut self, height: Height, sets: Sets<'_>) -> Result<(Block, Vec<Batch>), VerifyError> {
         let wrong = |what: String| VerifyError::Block { height, what };
         let StoredBlock { block, view } = self.store.get(height)?.ok_or_else(|| wrong("it is missing".to_owned()))?;
-        self.header(height, &block, sets).map_err(wrong)?;
+        self.check_header(height, &block, sets).map_err(wrong)?;
         let digest = block.digest();
         if self.store.height_of(digest)? != Some(height) {
             return Err(wrong("its digest is not indexed under its height".to_owned()));
         }
         self.report.blocks += 1;
+
         self.uncertified.push((height, view));
         if let Some(certificate) = self.store.finalization(height)? {
-            // E6: the owners' signatures finalize the last block before a restart, together with its notarization.
-            let restarted = self.keys.restarts.at(height, digest).is_some();
-            if !(certificate.vote.kind == VoteKind::Finalize
-                || (restarted && certificate.vote.kind == VoteKind::Notarize))
-                || certificate.vote.digest != digest
-                || certificate.vote.epoch != block.epoch
-            {
-                return Err(wrong("its certificate finalizes a different block".to_owned()));
-            }
-            self.keys.certificate(&certificate, sets).map_err(wrong)?;
-            if let Some((height, _)) = self.uncertified.drain(..).find(|(_, view)| *view != certificate.view()) {
-                let what = "its stored view differs from the view of its certificate".to_owned();
-                return Err(VerifyError::Block { height, what });
-            }
-            self.report.certificates += 1;
+            self.check_finalization(&block, digest, &certificate, sets)?;
         }
+
+        let batches = self.read_batches(&block, sets)?;
+        if self.waiting.len() >= PAYLOADS_AT_ONCE {
+            self.check_payloads()?;
+        }
+
+        self.parent = Some(block.clone());
+        Ok((block, batches))
+    }
+
+    /// Checks the certificate of a block, and the views stored with the blocks that it finalizes.
+    fn check_finalization(
+        &mut self,
+        block: &Block,
+        digest: Digest,
+        certificate: &Certificate,
+        sets: Sets<'_>,
+    ) -> Result<(), VerifyError> {
+        let height = block.height;
+        let wrong = |what: String| VerifyError::Block { height, what };
+        let vote = &certificate.vote;
+
+        // E6: the owners' signatures finalize the last block before a restart, together with its notarization.
+        let precedes_restart = self.keys.restarts.at(height, digest).is_some();
+        let is_final = vote.kind == VoteKind::Finalize || (precedes_restart && vote.kind == VoteKind::Notarize);
+        let is_of_block = vote.digest == digest && vote.epoch == block.epoch;
+        if !is_final || !is_of_block {
+            return Err(wrong("its certificate finalizes a different block".to_owned()));
+        }
+        self.keys.certificate(certificate, sets).map_err(wrong)?;
+
+        if let Some((height, _)) = self.uncertified.drain(..).find(|(_, view)| *view != certificate.view()) {
+            let what = "its stored view differs from the view of its certificate".to_owned();
+            return Err(VerifyError::Block { height, what });
+        }
+        self.report.certificates += 1;
+        Ok(())
+    }
+
+    /// Reads and checks the batches that a block orders, and queues their payloads for verification.
+    fn read_batches(&mut self, block: &Block, sets: Sets<'_>) -> Result<Vec<Batch>, VerifyError> {
+        let height = block.height;
+        let wrong = |what: String| VerifyError::Block { height, what };
+
         let mut batches = Vec::with_capacity(block.batches.len());
         for digest in &block.batches {
             let Some(batch) = self.store.batch(*digest)? else {
@@ -220,6 +252,7 @@ impl<'a> ChainCheck<'a> {
                 }
                 return Err(wrong(format!("its batch {digest} is missing")));
             };
+
             if !batch.fits(block.epoch) {
                 return Err(wrong(format!("its batch {digest} belongs to a different epoch")));
             }
@@ -227,26 +260,25 @@ impl<'a> ChainCheck<'a> {
             if self.store.ordered_at(*digest)? != Some(height) {
                 return Err(wrong(format!("its batch {digest} is not indexed as ordered by this block")));
             }
+
             self.waiting.push((height, payload_of(&batch, sets)));
             batches.push(batch);
         }
-        if self.waiting.len() >= PAYLOADS_AT_ONCE {
-            self.check_payloads()?;
-        }
-        self.parent = Some(block.clone());
-        Ok((block, batches))
+        Ok(batches)
     }
 
-    fn header(&mut self, height: Height, block: &Block, sets: Sets<'_>) -> Result<(), String> {
+    fn check_header(&mut self, height: Height, block: &Block, sets: Sets<'_>) -> Result<(), String> {
         if block.height != height {
             return Err(format!("block {} is stored at this height", block.height));
         }
         if let Some(parent) = &self.parent {
             let epoch = self.keys.restarts.after(parent).unwrap_or(parent.epoch);
-            if block.parent != parent.digest() || !block.follows(parent) || block.epoch != epoch {
+            let follows = block.parent == parent.digest() && block.follows(parent) && block.epoch == epoch;
+            if !follows {
                 return Err("it does not follow the previous block".to_owned());
             }
         }
+
         let cutoff = Height(block.epoch.next().0.saturating_mul(self.epoch_blocks));
         let set = sets(block.epoch).ok_or("the validators of its epoch are not known")?;
         let protocol = Protocol::known(Version(set.version)).ok_or_else(|| {
@@ -258,6 +290,7 @@ impl<'a> ChainCheck<'a> {
         if !self.keys.led(block, sets)? {
             return Err(format!("its proposer {} does not lead in its view {}", block.proposer, block.view));
         }
+
         if let Some(boundary) = &block.boundary {
             match sets(block.epoch.next()) {
                 Some(next) if (next.hash(), next.version) != (boundary.validators, boundary.version.0) => {

@@ -119,12 +119,14 @@ impl Database {
     }
 
     fn preload(&self, mut remaining: usize, records_max: u64) -> Result<(), StorageError> {
-        let (mut deferred, view) = (self.deferred_mut(), self.view());
+        let mut deferred = self.deferred_mut();
+        let view = self.view();
         for family in Family::CACHED {
             let records = self.db.property_int_value_cf(self.family(family)?, rocksdb::properties::ESTIMATE_NUM_KEYS);
             if records.map_err(self.db.failed())? > Some(records_max) {
                 continue;
             }
+
             let prefix = cached_prefix(family).unwrap_or_default();
             for entry in view.scan(family, prefix)?.take(remaining) {
                 let (key, value) = entry?;

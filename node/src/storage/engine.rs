@@ -44,7 +44,9 @@ impl Engine {
 
     /// Takes an error from reading a file of the database, and stops the node if the file is damaged.
     pub(super) fn report_if_damaged(&self, error: StorageError) -> StorageError {
-        if let (StorageError::Corrupt(what), Some(supervisor)) = (&error, self.supervisor.get()) {
+        if let StorageError::Corrupt(what) = &error
+            && let Some(supervisor) = self.supervisor.get()
+        {
             supervisor.report_damage(what);
         }
         error

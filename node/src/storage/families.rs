@@ -90,7 +90,7 @@ impl Family {
         // it again. Partitions have the size of a data block.
         table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
         if Self::FILTERED.contains(&self) {
-            table.set_bloom_filter(10.0, false);
+            table.set_bloom_filter(FILTER_BITS_PER_KEY, false);
             table.set_partition_filters(true);
         }
         table
@@ -103,25 +103,29 @@ impl Family {
             // This only affects speed, and a test checks that RocksDB accepts it.
             options = options.get_options_from_string(SORTED_INSERTS).unwrap_or(options);
         }
+
         options.set_compression_type(COMPRESSION);
-        options.set_write_buffer_size(32 << 20);
+        options.set_write_buffer_size(WRITE_BUFFER_BYTES);
         // Writes, and so votes, do not wait for a flush.
         options.set_max_write_buffer_number(4);
         // By default, RocksDB rewrites tables when they are 30 days old, on all validators at the same time.
         options.set_periodic_compaction_seconds(0);
         options.set_ttl(0);
+
         if Self::PRUNED_BY_KEY.contains(&self) {
             // Each compaction must fit into the working space, or a full volume could not be pruned.
             options.set_target_file_size_base(space.table_bytes());
             options.set_max_bytes_for_level_base(4 * space.table_bytes());
             options.set_max_compaction_bytes(8 * space.table_bytes());
         }
+
         let mut table = self.table();
         table.set_block_cache(cache);
         // Otherwise every open table holds its own index and filter, and memory grows with the database without a
         // limit.
         table.set_cache_index_and_filter_blocks(true);
         table.set_pin_l0_filter_and_index_blocks_in_cache(true);
+
         if Self::MERGED_BY_SIZE.contains(&self) {
             // These families grow with the chain, and every table spans the whole key range. Universal compaction
             // rewrites each entry a few times, while leveled compaction would rewrite it more and more often.
@@ -134,6 +138,7 @@ impl Family {
             // `merge_by_size` enables compactions after the database is open.
             options.set_disable_auto_compactions(true);
         }
+
         match self {
             Self::Accounts | Self::State | Self::Batches => {
                 // Most reads are for new batches, or entries that the cache lacks. Neither is usually in a write buffer.
@@ -150,10 +155,17 @@ impl Family {
             }),
             Self::Consensus | Self::Blocks | Self::Ledger | Self::Events => {}
         }
+
         options.set_block_based_table_factory(&table);
         options
     }
 }
+
+/// Size of one write buffer of a family.
+const WRITE_BUFFER_BYTES: usize = 32 << 20;
+
+/// Size of the Bloom filters, for about 1% of false positives.
+const FILTER_BITS_PER_KEY: f64 = 10.0;
 
 /// Compression of table files.
 pub(super) const COMPRESSION: DBCompressionType = DBCompressionType::Lz4;

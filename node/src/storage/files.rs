@@ -26,33 +26,49 @@ pub struct FilesReport {
 /// segments. Detects any flipped byte that could change the result of a read.
 pub fn check_files(directory: &Path) -> Result<FilesReport, StorageError> {
     super::logs::require_current(directory)?;
+    let manifest = current_manifest(directory)?;
+
     let mut report = FilesReport::default();
-    let current = directory.join("CURRENT");
-    let manifest = std::fs::read(&current).map_err(cannot("read", &current))?;
-    let manifest = std::str::from_utf8(&manifest).ok().and_then(|name| name.strip_suffix('\n'));
-    let manifest = manifest.filter(|name| {
-        name.strip_prefix(MANIFEST_PREFIX).is_some_and(|number| number.bytes().all(|byte| byte.is_ascii_digit()))
-    });
-    let manifest =
-        manifest.ok_or_else(|| StorageError::Corrupt("the file CURRENT names no manifest".to_owned()))?.to_owned();
-    if !directory.join(&manifest).exists() {
-        return Err(StorageError::Corrupt(format!("the file CURRENT names {manifest}, which is missing")));
-    }
     for entry in std::fs::read_dir(directory).map_err(cannot("read", directory))? {
         let path = entry.map_err(cannot("read", directory))?.path();
         let is_log = path.extension().is_some_and(|extension| extension == "log");
         if is_log || path.file_name().is_some_and(|name| *name == *manifest) {
-            let bytes = std::fs::read(&path).map_err(cannot("read", &path))?;
-            report.records += check_log(&bytes).map_err(|offset| {
-                StorageError::Corrupt(format!(
-                    "{} has an invalid record at byte {offset} of {}: either corruption, or a write that a crash \
-                     interrupted before it was acknowledged and that the node discards at its next start",
-                    path.display(),
-                    bytes.len()
-                ))
-            })?;
+            report.records += check_log_file(&path)?;
         }
     }
+
     report.entries = Database::open_read_only(directory)?.read_all()?;
     Ok(report)
+}
+
+/// Returns the file name in CURRENT, after checking that it names an existing manifest.
+fn current_manifest(directory: &Path) -> Result<String, StorageError> {
+    let current = directory.join("CURRENT");
+    let contents = std::fs::read(&current).map_err(cannot("read", &current))?;
+    let name = std::str::from_utf8(&contents).ok().and_then(|line| line.strip_suffix('\n'));
+    let Some(manifest) = name.filter(|name| is_manifest(name)) else {
+        return Err(StorageError::Corrupt("the file CURRENT names no manifest".to_owned()));
+    };
+
+    if !directory.join(manifest).exists() {
+        return Err(StorageError::Corrupt(format!("the file CURRENT names {manifest}, which is missing")));
+    }
+    Ok(manifest.to_owned())
+}
+
+fn is_manifest(name: &str) -> bool {
+    name.strip_prefix(MANIFEST_PREFIX).is_some_and(|number| number.bytes().all(|byte| byte.is_ascii_digit()))
+}
+
+/// Checks every record of a log, and returns their number.
+fn check_log_file(path: &Path) -> Result<u64, StorageError> {
+    let bytes = std::fs::read(path).map_err(cannot("read", path))?;
+    check_log(&bytes).map_err(|offset| {
+        StorageError::Corrupt(format!(
+            "{} has an invalid record at byte {offset} of {}: either corruption, or a write that a crash \
+             interrupted before it was acknowledged and that the node discards at its next start",
+            path.display(),
+            bytes.len()
+        ))
+    })
 }

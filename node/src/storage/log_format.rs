@@ -8,6 +8,10 @@ use crc_fast::{CrcAlgorithm, Digest};
 pub(super) const BLOCK_BYTES: usize = 32 * 1024;
 pub(super) const HEADER_BYTES: usize = 7;
 
+/// RocksDB masks a checksum by rotating it and adding a constant.
+const MASK_ROTATION_BITS: u32 = 15;
+const MASK_DELTA: u32 = 0xa282_ead8;
+
 /// The header of a record.
 pub(super) struct Header {
     crc: u32,
@@ -29,7 +33,7 @@ fn masked_crc(kind: u8, payload: &[u8]) -> u32 {
     let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);
     digest.update(&[kind]);
     digest.update(payload);
-    (digest.finalize() as u32).rotate_right(15).wrapping_add(0xa282_ead8)
+    (digest.finalize() as u32).rotate_right(MASK_ROTATION_BITS).wrapping_add(MASK_DELTA)
 }
 
 /// Counts the records of a log. The error is the offset of the first byte that is not part of a valid record.
@@ -41,10 +45,12 @@ pub(super) fn check_log(bytes: &[u8]) -> Result<u64, usize> {
             let rest = &block[offset..];
             let corrupted = number * BLOCK_BYTES + offset;
             let is_last = rest.len() + offset < BLOCK_BYTES;
-            if rest.len() < HEADER_BYTES && !is_last && rest.iter().all(|&byte| byte == 0) {
+            let is_padding = rest.len() < HEADER_BYTES && !is_last && rest.iter().all(|&byte| byte == 0);
+            if is_padding {
                 // The rest of the block is too short for a header.
                 break;
             }
+
             let header = Header::from(*rest.first_chunk().ok_or(corrupted)?);
             let payload = rest.get(HEADER_BYTES..header.record_bytes).ok_or(corrupted)?;
             if masked_crc(header.kind, payload) != header.crc {

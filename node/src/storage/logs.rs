@@ -31,10 +31,12 @@ const RECYCLED: [u8; 6] = [5, 6, 7, 8, 11, 131];
 pub(super) fn options(directory: &Path) -> Result<Options, StorageError> {
     require_current(directory)?;
     let logs = check(directory)?;
+
     // That option rejects a database without a log, which is also the result of a crash during its creation.
     let is_unfinished = logs.is_empty() && directory.join("CURRENT").exists();
     let tracking = format!("track_and_verify_wals={}", !is_unfinished);
     let mut options = Options::default().get_options_from_string(tracking).map_err(failed)?;
+
     // `PointInTime` discards everything from the first invalid record on, which is then known to be the torn write.
     let is_torn = torn::is_end_torn(&logs).map_err(cannot("read", directory))?;
     options.set_wal_recovery_mode(if is_torn { DBRecoveryMode::PointInTime } else { RECOVERY });
@@ -59,25 +61,33 @@ fn check(directory: &Path) -> Result<Vec<PathBuf>, StorageError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries.map_err(failed)?,
     };
-    let (mut logs, mut was_open) = (Vec::new(), false);
+
+    let mut logs = Vec::new();
+    let mut was_open = false;
     for entry in entries {
         let path = entry.map_err(failed)?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let is_log = is_number(name.strip_suffix(".log"));
+        let is_manifest = is_number(name.strip_prefix("MANIFEST-"));
         // RocksDB writes its options file after it creates a log.
         was_open |= is_number(name.strip_prefix("OPTIONS-"));
-        if (is_log || is_number(name.strip_prefix("MANIFEST-")))
+
+        if (is_log || is_manifest)
             && let Some(offset) = recycled_record(&path).map_err(cannot("read", &path))?
         {
             return Err(StorageError::Corrupt(format!("the record of {name} at byte {offset} has an invalid type")));
         }
-        logs.extend(is_log.then_some(path));
+        if is_log {
+            logs.push(path);
+        }
     }
+
     if was_open && logs.is_empty() {
         let what =
             format!("the write-ahead log (*.log) in {} is missing; the latest blocks are lost", directory.display());
         return Err(StorageError::Corrupt(what));
     }
+
     // A longer name has a larger number.
     logs.sort_by_key(|path| (path.as_os_str().len(), path.clone()));
     Ok(logs)
@@ -98,14 +108,17 @@ fn recycled_record(path: &Path) -> io::Result<Option<usize>> {
             offset += rest;
             continue;
         }
+
         let mut header = [0; HEADER_BYTES];
         file.read_exact_at(&mut header, offset as u64)?;
         let Header { kind, record_bytes, .. } = header.into();
         if RECYCLED.contains(&kind) {
             return Ok(Some(offset));
         }
+
         // Like RocksDB, skip to the next block after an empty record of type 0 or a record that does not fit.
-        offset += if record_bytes > rest || record_bytes == HEADER_BYTES && kind == 0 { rest } else { record_bytes };
+        let is_padding = record_bytes == HEADER_BYTES && kind == 0;
+        offset += if is_padding || record_bytes > rest { rest } else { record_bytes };
     }
     Ok(None)
 }

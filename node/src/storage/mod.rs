@@ -127,6 +127,30 @@ fn tables_open_max() -> i32 {
     i32::try_from(files / 2).unwrap_or(i32::MAX)
 }
 
+/// Adds the options of a writable database on a volume with this space.
+fn writable_options(mut options: Options, space: Space) -> Result<Options, StorageError> {
+    if space.free_bytes < 2 * space.working_bytes() {
+        // A preallocated log would take the space that pruning needs.
+        options = options.get_options_from_string("allow_fallocate=false").map_err(failed)?;
+    }
+
+    options.create_if_missing(true);
+    options.create_missing_column_families(true);
+    // The third job runs only when tables pile up, as they would behind a long compaction of pruned data.
+    options.set_max_background_jobs(3);
+    options.set_max_open_files(tables_open_max());
+    // Sync incrementally, so that flushes do not delay syncs of the write-ahead log.
+    options.set_bytes_per_sync(FLUSH_BYTES);
+    options.set_max_total_wal_size(space.log_bytes());
+    options.set_db_write_buffer_size(WRITE_BUFFERS_BYTES);
+    // RocksDB's text log would otherwise grow until the next restart.
+    options.set_max_log_file_size(space.table_bytes() as usize);
+    options.set_keep_log_file_num(4);
+    // Concurrent writes would ignore the accounts' insert hints.
+    options.set_allow_concurrent_memtable_write(false);
+    Ok(options)
+}
+
 impl Database {
     /// True if `directory` holds a database, even one that has lost the file which names its manifest.
     pub fn exists(directory: &Path) -> bool {
@@ -139,27 +163,11 @@ impl Database {
     /// Opens or creates the database in `directory`.
     pub fn open(directory: &Path) -> Result<Self, StorageError> {
         format::check(directory)?;
-        let mut options = logs::options(directory)?;
+        let options = logs::options(directory)?;
         format::record(directory, format::WRITTEN)?;
         let space = Space::of(directory)?;
-        if space.free_bytes < 2 * space.working_bytes() {
-            // A preallocated log would take the space that pruning needs.
-            options = options.get_options_from_string("allow_fallocate=false").map_err(failed)?;
-        }
-        options.create_if_missing(true);
-        options.create_missing_column_families(true);
-        // The third job runs only when tables pile up, as they would behind a long compaction of pruned data.
-        options.set_max_background_jobs(3);
-        options.set_max_open_files(tables_open_max());
-        // Sync incrementally, so that flushes do not delay syncs of the write-ahead log.
-        options.set_bytes_per_sync(FLUSH_BYTES);
-        options.set_max_total_wal_size(space.log_bytes());
-        options.set_db_write_buffer_size(WRITE_BUFFERS_BYTES);
-        // RocksDB's text log would otherwise grow until the next restart.
-        options.set_max_log_file_size(space.table_bytes() as usize);
-        options.set_keep_log_file_num(4);
-        // Concurrent writes would ignore the accounts' insert hints.
-        options.set_allow_concurrent_memtable_write(false);
+        let options = writable_options(options, space)?;
+
         let horizons = Arc::new(Horizons::default());
         let cache = Cache::new_lru_cache(CACHE_BYTES);
         let families = Family::ALL.map(|family| {
@@ -174,6 +182,7 @@ impl Database {
         let families = families.into_iter().chain(own);
         let db = Engine::new(DB::open_cf_descriptors(&options, directory, families).map_err(failed)?);
         crate::background::yield_rocksdb();
+
         let recent = Arc::new(Recent::load(&db)?);
         let runs = Arc::new(Runs::open(&db)?);
         let segments = Arc::new(Segments::open(&db, space.segment_bytes())?);
@@ -186,12 +195,14 @@ impl Database {
     pub fn open_read_only(directory: &Path) -> Result<Self, StorageError> {
         format::check(directory)?;
         let options = logs::options(directory)?;
+
         // Databases of older versions lack some families.
         let names = DB::list_cf(&options, directory).map_err(failed)?;
         let names = names.iter().filter(|name| {
             OWN_FAMILIES.contains(&name.as_str()) || Family::ALL.iter().any(|family| family.name() == *name)
         });
         let db = Engine::new(DB::open_cf_for_read_only(&options, directory, names, false).map_err(failed)?);
+
         let recent = Arc::new(Recent::load(&db)?);
         Ok(Self {
             db: Arc::new(db),
@@ -242,6 +253,7 @@ impl Database {
         {
             return Ok(value.map(<[u8]>::to_vec));
         }
+
         if let Some(value) = self.unsorted(family, key)? {
             return Ok(Some(value));
         }
@@ -270,7 +282,9 @@ impl Database {
         keys: impl Iterator<Item = &'k [u8]>,
     ) -> Result<Vec<Option<Slice>>, StorageError> {
         let keys: Vec<_> = keys.collect();
-        let (mut values, mut missing) = (Vec::with_capacity(keys.len()), Vec::new());
+        let mut values = Vec::with_capacity(keys.len());
+        let mut missing = Vec::new();
+
         let deferred = self.deferred();
         deferred.prefetch(family, &keys);
         for (place, key) in keys.iter().enumerate() {
@@ -278,12 +292,15 @@ impl Database {
                 Found::Here(value) => value.map(Slice::from_slice),
                 Found::NotDeferred => {
                     let recent = self.unsorted(family, key)?;
-                    missing.extend(recent.is_none().then_some(place));
+                    if recent.is_none() {
+                        missing.push(place);
+                    }
                     recent.map(Slice::from_vec)
                 }
             });
         }
         drop(deferred);
+
         let handle = self.family(family)?;
         let stored = crate::parallel::map_pieces(&missing, READS_PER_CORE_MIN, |places| {
             self.db.batched_multi_get_cf(handle, places.iter().map(|place| keys[*place]), false)
@@ -305,20 +322,24 @@ impl Database {
         let mode = rocksdb::IteratorMode::From(from, rocksdb::Direction::Forward);
         // Hold the lock until the iterator exists, so that no effects move to the database in between.
         let deferred = family.has_effects().then(|| self.deferred());
+
         // Entries that are sorted in the meantime appear in both sources.
         let recent = if family == Family::Transactions { self.recent.sorted(from) } else { Vec::new() };
         let runs = (family == Family::History).then(|| Merged::read(&self.db, &self.db.snapshot())).transpose()?;
         let runs = runs.into_iter().flatten().skip_while(move |item| item.as_ref().is_ok_and(|(key, _)| **key < *from));
-        let iterator = self.db.iterator_cf(self.family(family)?, mode);
-        let written =
-            merge(recent.into_iter().map(Ok).chain(runs), iterator.map(|item| item.map_err(self.db.failed())));
+        let unsorted = recent.into_iter().map(Ok).chain(runs);
+
+        let tables = self.db.iterator_cf(self.family(family)?, mode);
+        let written = merge(unsorted, tables.map(|item| item.map_err(self.db.failed())));
         let written = written.map(move |item| {
             let (key, value) = item?;
             let value = self.resolve(family, &key, value.into_vec())?;
             Ok((key, value.map(Vec::into_boxed_slice)))
         });
+
         let unwritten = deferred.map(|deferred| deferred.sorted(family, from)).unwrap_or_default();
         let all = merge(unwritten.into_iter().map(Ok), written);
+        // An entry without a value was deleted.
         Ok(all.filter_map(|item| item.map(|(key, value)| Some((key, value?))).transpose()))
     }
 
@@ -346,7 +367,8 @@ impl Database {
     pub fn read_all(&self) -> Result<u64, StorageError> {
         let mut entries = 0;
         let families = Family::ALL.map(|family| self.family(family)).into_iter();
-        for family in families.chain(OWN_FAMILIES.iter().filter_map(|name| self.db.cf_handle(name)).map(Ok)) {
+        let own = OWN_FAMILIES.iter().filter_map(|name| self.db.cf_handle(name));
+        for family in families.chain(own.map(Ok)) {
             let mut options = ReadOptions::default();
             options.set_verify_checksums(true);
             options.fill_cache(false);
@@ -368,7 +390,8 @@ impl Database {
     /// and the prefix of a receipt. Those heights must no longer be read. The horizons reset to 0 at every start.
     pub fn forget_through(&self, history: u64, transactions: u64) -> Result<(), StorageError> {
         self.horizons.transactions.fetch_max(transactions, Ordering::Relaxed);
-        if self.horizons.history.load(Ordering::Relaxed) == 0 && history > 0 {
+        let is_first_pruning = self.horizons.history.load(Ordering::Relaxed) == 0 && history > 0;
+        if is_first_pruning {
             let merging = format!("{{max_size_amplification_percent={PRUNED_PERCENT_MAX};}}");
             self.set_options(&[("compaction_options_universal", merging)])?;
         }

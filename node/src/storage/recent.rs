@@ -124,7 +124,8 @@ impl Recent {
     pub(super) fn write(
         &self,
         database: &Engine,
-        (mut batch, options): (WriteBatch, &WriteOptions),
+        mut batch: WriteBatch,
+        options: &WriteOptions,
         entries: &[(Key, Value)],
     ) -> Result<(), StorageError> {
         let _writing = lock(&self.writing);
@@ -133,11 +134,13 @@ impl Recent {
             bytes.extend_from_slice(key);
             bytes.extend_from_slice(value);
         }
+
         let mut tables = write(&self.tables);
         batch.put_cf(family_named(database, RECENT)?, tables.next.to_be_bytes(), bytes);
         tables.next += 1;
         tables.growing.extend(entries.iter().copied());
         drop(tables);
+
         database.write_opt(batch, options).map_err(database.failed())
     }
 
@@ -147,7 +150,10 @@ impl Recent {
         if backlog == 0 {
             return Ok(());
         }
-        let (database, tables, writing) = (Arc::clone(database), Arc::clone(&self.tables), Arc::clone(&self.writing));
+
+        let database = Arc::clone(database);
+        let tables = Arc::clone(&self.tables);
+        let writing = Arc::clone(&self.writing);
         self.sorter.begin(backlog, move || sort(&database, &tables, &writing))
     }
 
@@ -171,6 +177,7 @@ fn sort(database: &Engine, tables: &RwLock<Tables>, writing: &Mutex<()>) -> Resu
         tables.sorting = Arc::new(table);
         (Arc::clone(&tables.sorting), tables.next)
     };
+
     if !table.is_empty() {
         let mut entries: Vec<(&Key, &Value)> = table.iter().collect();
         entries.sort_unstable_by_key(|(key, _)| **key);
@@ -179,6 +186,7 @@ fn sort(database: &Engine, tables: &RwLock<Tables>, writing: &Mutex<()>) -> Resu
             .delete_range_cf(family_named(database, RECENT)?, 0_u64.to_be_bytes(), next.to_be_bytes())
             .map_err(database.failed())?;
     }
+
     write(tables).sorting = Arc::default();
     Ok(())
 }

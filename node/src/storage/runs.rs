@@ -92,13 +92,21 @@ impl<'a> Stored<'a> {
     }
 
     fn entry(&self, place: usize) -> Result<(&'a Name, &'a [u8]), StorageError> {
-        let end = |place| self.ends.get(place).map(|end: &[u8; 4]| u32::from_be_bytes(*end) as usize);
-        let read = || self.bytes.get(place.checked_sub(1).map_or(Some(1), end)?..end(place)?)?.split_first_chunk();
+        let read = || {
+            // The first entry follows the version byte.
+            let start = if place == 0 { 1 } else { self.end_of(place - 1)? };
+            self.bytes.get(start..self.end_of(place)?)?.split_first_chunk()
+        };
         read().ok_or_else(corrupt)
     }
 
+    fn end_of(&self, place: usize) -> Option<usize> {
+        self.ends.get(place).map(|end| u32::from_be_bytes(*end) as usize)
+    }
+
     fn find(&self, name: &Name) -> Result<Option<&'a [u8]>, StorageError> {
-        let (mut low, mut high) = (0, self.ends.len());
+        let mut low = 0;
+        let mut high = self.ends.len();
         while low < high {
             let middle = low.midpoint(high);
             let (found, value) = self.entry(middle)?;
@@ -119,9 +127,8 @@ pub fn history_key(name: &Name, checkpoint: u64) -> Vec<u8> {
 
 /// The value of a key of [`Family::History`], if a run has it.
 pub(super) fn get(database: &Engine, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
-    let (Some(family), Some((name, checkpoint))) = (database.cf_handle(RUNS), key.split_first_chunk()) else {
-        return Ok(None);
-    };
+    let Some(family) = database.cf_handle(RUNS) else { return Ok(None) };
+    let Some((name, checkpoint)) = key.split_first_chunk() else { return Ok(None) };
     let Some(run) = database.get_pinned_cf(family, checkpoint).map_err(database.failed())? else { return Ok(None) };
     Ok(Stored::read(&run)?.find(name)?.map(<[u8]>::to_vec))
 }
@@ -146,8 +153,18 @@ pub(super) fn of(database: &Engine, name: &Name, checkpoint: u64) -> Result<Vec<
 pub(super) struct Merged {
     /// By checkpoint, ascending.
     runs: Vec<Entry>,
-    /// For each run with entries left: the next name, the run's index, and the name's index in the run.
-    heads: BinaryHeap<Reverse<(Name, usize, usize)>>,
+    /// The next entry of each run that has entries left.
+    heads: BinaryHeap<Reverse<Head>>,
+}
+
+/// The next entry of a run. Heads sort by name, and then by checkpoint.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Head {
+    name: Name,
+    /// The index of the run.
+    run: usize,
+    /// The index of the entry in the run.
+    place: usize,
 }
 
 impl Merged {
@@ -156,9 +173,10 @@ impl Merged {
         let mut merged = Self { runs: Vec::new(), heads: BinaryHeap::new() };
         let Some(family) = database.cf_handle(RUNS) else { return Ok(merged) };
         for run in moment.iterator_cf(family, IteratorMode::Start) {
-            let run = run.map_err(database.failed())?;
-            merged.heads.push(Reverse((*Stored::read(&run.1)?.entry(0)?.0, merged.runs.len(), 0)));
-            merged.runs.push(run);
+            let (checkpoint, bytes) = run.map_err(database.failed())?;
+            let (name, _) = Stored::read(&bytes)?.entry(0)?;
+            merged.heads.push(Reverse(Head { name: *name, run: merged.runs.len(), place: 0 }));
+            merged.runs.push((checkpoint, bytes));
         }
         Ok(merged)
     }
@@ -167,7 +185,8 @@ impl Merged {
         let (checkpoint, bytes) = &self.runs[run];
         let stored = Stored::read(bytes)?;
         if place + 1 < stored.ends.len() {
-            self.heads.push(Reverse((*stored.entry(place + 1)?.0, run, place + 1)));
+            let (name, _) = stored.entry(place + 1)?;
+            self.heads.push(Reverse(Head { name: *name, run, place: place + 1 }));
         }
         let (name, value) = stored.entry(place)?;
         Ok(([name, &checkpoint[..]].concat().into(), value.into()))
@@ -178,7 +197,7 @@ impl Iterator for Merged {
     type Item = Result<Entry, StorageError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let Reverse((_, run, place)) = self.heads.pop()?;
+        let Reverse(Head { run, place, .. }) = self.heads.pop()?;
         Some(self.take(run, place))
     }
 }
@@ -227,7 +246,9 @@ impl Runs {
         if backlog == 0 {
             return Ok(());
         }
-        let (database, weight) = (Arc::clone(database), Arc::clone(&self.weight));
+
+        let database = Arc::clone(database);
+        let weight = Arc::clone(&self.weight);
         self.sorter.begin(backlog, move || merge(&database, &weight))
     }
 
@@ -244,9 +265,13 @@ fn merge(database: &Engine, weight: &AtomicUsize) -> Result<(), StorageError> {
     if merged.runs.is_empty() {
         return Ok(());
     }
+
     let family = family_named(database, RUNS)?;
     let mut removal = WriteBatch::default();
-    merged.runs.iter().for_each(|(checkpoint, _)| removal.delete_cf(family, checkpoint));
+    for (checkpoint, _) in &merged.runs {
+        removal.delete_cf(family, checkpoint);
+    }
+
     ingest(database, Family::History, TABLE_NAME, merged)?;
     database.write(removal).map_err(database.failed())?;
     // Almost everything in the write buffer is now deleted, so this flush writes almost nothing to disk.

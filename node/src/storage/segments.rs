@@ -92,10 +92,12 @@ impl Segments {
             named.insert(path);
             segment = last.segment;
         }
+
         let directory = database.path();
         for entry in fs::read_dir(directory).map_err(cannot("list", directory))? {
             let path = entry.map_err(cannot("list", directory))?.path();
-            if path.extension().is_some_and(|extension| extension == EXTENSION) && !named.contains(&path) {
+            let is_segment = path.extension().is_some_and(|extension| extension == EXTENSION);
+            if is_segment && !named.contains(&path) {
                 fs::remove_file(&path).map_err(cannot("remove", &path))?;
             }
         }
@@ -109,7 +111,9 @@ impl Segments {
         batch: &mut WriteBatch,
         bodies: &[(Vec<u8>, Vec<u8>)],
     ) -> Result<(), StorageError> {
-        let (batches, segments) = (family_named(database, Family::Batches.name())?, family_named(database, SEGMENTS)?);
+        let batches = family_named(database, Family::Batches.name())?;
+        let segments = family_named(database, SEGMENTS)?;
+
         let mut tail = self.tail.lock().unwrap_or_else(PoisonError::into_inner);
         let file = if let Some(file) = tail.file.take().filter(|_| tail.bytes < self.segment_bytes) {
             file
@@ -117,6 +121,7 @@ impl Segments {
             *tail = Tail { segment: tail.segment + 1, ..Tail::default() };
             create(database, tail.segment)?
         };
+
         let path = path_of(database, tail.segment);
         for (key, body) in bodies {
             let place = Location {
@@ -130,6 +135,7 @@ impl Segments {
             batch.put_cf(batches, key, place.pointer());
             batch.put_cf(segments, place.encode(), key);
         }
+
         file.sync_data().map_err(cannot("sync", &path))?;
         tail.file = Some(file);
         Ok(())
@@ -140,12 +146,17 @@ impl Segments {
 /// if the body was removed after the value was read.
 pub(super) fn resolve(database: &Engine, key: &[u8], value: Vec<u8>) -> Result<Option<Vec<u8>>, StorageError> {
     let Some(place) = value.strip_prefix(&[POINTER]) else { return Ok(Some(value)) };
-    read(database, Location::decode(place)?).map(Some).or_else(|error| match stored(database, key)? {
+    let error = match read(database, Location::decode(place)?) {
+        Ok(body) => return Ok(Some(body)),
+        Err(error) => error,
+    };
+
+    match stored(database, key)? {
         // The body was not pruned or moved, so the file must have it.
         Some(now) if now == value => Err(database.report_if_damaged(error)),
         Some(now) => resolve(database, key, now),
         None => Ok(None),
-    })
+    }
 }
 
 /// Reads every body in every segment.
@@ -153,14 +164,16 @@ pub(super) fn read_all(database: &Engine) -> Result<(), StorageError> {
     // Databases of older versions have none.
     let Some(segments) = database.cf_handle(SEGMENTS) else { return Ok(()) };
     for entry in database.iterator_cf(segments, IteratorMode::Start) {
-        read(database, Location::decode(&entry.map_err(database.failed())?.0)?)?;
+        let (place, _) = entry.map_err(database.failed())?;
+        read(database, Location::decode(&place)?)?;
     }
     Ok(())
 }
 
 /// Removes the oldest unreferenced segments. The last segment stays, because a pending write may reference it.
 pub(super) fn remove_unneeded(database: &Engine) -> Result<(), StorageError> {
-    let (mut lasts, mut needed) = (last_places(database)?.peekable(), 0);
+    let mut lasts = last_places(database)?.peekable();
+    let mut needed = 0;
     while needed < NEEDED_MAX
         && let Some(last) = lasts.next().transpose()?
         && lasts.peek().is_some_and(Result::is_ok)
@@ -169,6 +182,7 @@ pub(super) fn remove_unneeded(database: &Engine) -> Result<(), StorageError> {
             needed += 1;
             continue;
         }
+
         let [from, to] = [last.segment, last.segment + 1].map(u64::to_be_bytes);
         database.delete_range_cf(family_named(database, SEGMENTS)?, from, to).map_err(database.failed())?;
         // A power loss must not restore a pointer into the removed file.

@@ -28,10 +28,12 @@ impl Sorter {
         sort: impl FnOnce() -> Result<(), StorageError> + Send + 'static,
     ) -> Result<(), StorageError> {
         let mut last = self.last();
-        if backlog < BACKLOG_MAX && last.as_ref().is_some_and(|thread| !thread.is_finished()) {
+        let is_running = last.as_ref().is_some_and(|thread| !thread.is_finished());
+        if is_running && backlog < BACKLOG_MAX {
             return Ok(());
         }
         finish(&mut last)?;
+
         let thread = supervision::temporary_thread("sorter", move || {
             crate::background::yield_here();
             // The next sort returns this error, but on an idle chain that may be much later.
@@ -75,9 +77,11 @@ pub(super) fn ingest(
 ) -> Result<(), StorageError> {
     // An ingested table survives a power loss, so the turns that it came from must be durable too.
     database.flush_wal(true).map_err(database.failed())?;
+
     let mut options = Options::default();
     options.set_compression_type(COMPRESSION);
     options.set_block_based_table_factory(&family.table());
+
     let path = Path::new(database.path()).join(name);
     // RocksDB ingests a table by creating a hard link and then removing this name, and a crash may undo the removal.
     // Overwriting the file would then destroy a live table.
@@ -86,6 +90,7 @@ pub(super) fn ingest(
     {
         return Err(cannot("remove", &path)(error));
     }
+
     let mut writer = SstFileWriter::create(&options);
     writer.open(&path).map_err(database.failed())?;
     for entry in entries {
@@ -93,6 +98,7 @@ pub(super) fn ingest(
         writer.put(key, value).map_err(database.failed())?;
     }
     writer.finish().map_err(database.failed())?;
+
     let mut options = IngestExternalFileOptions::default();
     options.set_move_files(true);
     database

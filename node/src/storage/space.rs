@@ -14,6 +14,9 @@ use super::{Database, Family, StorageError, cannot};
 /// random sample.
 const SAMPLE_RECEIPTS: usize = 4_096;
 
+/// The unit in which `stat` reports allocated space.
+const STAT_BLOCK_BYTES: u64 = 512;
+
 /// The size and the free space of a file system.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Space {
@@ -75,16 +78,18 @@ impl Database {
         for family in Family::MERGED_BY_SIZE {
             largest = largest.max(self.table_bytes(family)?);
         }
+
         let is_compacting =
             self.db.property_int_value(properties::NUM_RUNNING_COMPACTIONS).map_err(self.db.failed())? > Some(0);
         let live = is_compacting.then(|| self.db.live_files()).transpose().map_err(self.db.failed())?;
         let live: Option<HashSet<&str>> =
             live.as_ref().map(|tables| tables.iter().map(|table| table.name.trim_start_matches('/')).collect());
+
         let mut footprint = Footprint { log_bytes: 0, compaction_bytes: largest };
         let directory = self.db.path();
         for entry in std::fs::read_dir(directory).map_err(cannot("list", directory))?.flatten() {
             // The file may have been deleted since it was listed.
-            let allocated = || entry.metadata().map_or(0, |metadata| metadata.blocks() * 512);
+            let allocated = || entry.metadata().map_or(0, |metadata| metadata.blocks() * STAT_BLOCK_BYTES);
             let name = entry.file_name();
             let name = name.to_string_lossy();
             match name.rsplit('.').next() {
@@ -103,11 +108,13 @@ impl Database {
     pub fn reclaim(&self) -> Result<(), StorageError> {
         let compact = |family| self.family(family).map(|of| self.db.compact_range_cf(of, None::<&[u8]>, None::<&[u8]>));
         Family::PRUNED_BY_KEY.into_iter().try_for_each(compact)?;
+
         // History is pruned at least as far as receipts, so their share is an estimate for both.
         let percent = self.retained_receipts_percent()?;
         for family in Family::MERGED_BY_SIZE {
             let space = Space::of(self.db.path())?;
-            if self.table_bytes(family)? / 100 * percent + space.working_bytes() > space.free_bytes {
+            let retained_bytes = self.table_bytes(family)? / 100 * percent;
+            if retained_bytes + space.working_bytes() > space.free_bytes {
                 break;
             }
             compact(family)?;
@@ -127,11 +134,13 @@ impl Database {
 
     fn retained_receipts_percent(&self) -> Result<u64, StorageError> {
         let horizon = self.horizons.transactions.load(Ordering::Relaxed);
-        let (mut retained, mut all) = (0_u64, 0);
-        for receipt in
-            self.db.iterator_cf(self.family(Family::Transactions)?, IteratorMode::Start).take(SAMPLE_RECEIPTS)
-        {
-            retained += u64::from(is_above(horizon, receipt.map_err(self.db.failed())?.1.first_chunk()));
+        let receipts = self.db.iterator_cf(self.family(Family::Transactions)?, IteratorMode::Start);
+
+        let mut retained = 0_u64;
+        let mut all = 0;
+        for entry in receipts.take(SAMPLE_RECEIPTS) {
+            let (_, receipt) = entry.map_err(self.db.failed())?;
+            retained += u64::from(is_above(horizon, receipt.first_chunk()));
             all += 1;
         }
         Ok((retained * 100).checked_div(all).unwrap_or(100))

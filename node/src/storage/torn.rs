@@ -29,6 +29,7 @@ pub(super) fn is_end_torn(logs: &[PathBuf]) -> io::Result<bool> {
     if !newest.has_zeroed_sector(record, tail)? {
         return Ok(false);
     }
+
     for log in older {
         if Log::open(log)?.first_invalid(0)?.is_some() {
             return Ok(false);
@@ -81,11 +82,14 @@ impl Log {
     fn has_zeroed_sector(&self, record: usize, tail: usize) -> io::Result<bool> {
         let block = self.block(record / BLOCK_BYTES)?;
         let start = record % BLOCK_BYTES;
+        let block_offset = record - start;
         let length = block[start..].first_chunk().map_or(HEADER_BYTES, |&header| Header::from(header).record_bytes);
         let end = block.len().min(start + length);
+
         Ok((start / SECTOR_BYTES..end.div_ceil(SECTOR_BYTES)).any(|sector| {
             let part = start.max(sector * SECTOR_BYTES)..block.len().min((sector + 1) * SECTOR_BYTES);
-            record - start + part.end > tail && block[part].iter().all(|&byte| byte == 0)
+            let ends_after_tail = block_offset + part.end > tail;
+            ends_after_tail && block[part].iter().all(|&byte| byte == 0)
         }))
     }
 }

@@ -141,24 +141,30 @@ impl<'a> Writes<'a> {
                 write_generation(database, batch, &generation, &[])?;
                 deferred.release_oldest();
                 drop(deferred);
-                sync.then(|| database.sync()).transpose()?;
+                if sync {
+                    database.sync()?;
+                }
             }
             Effects::Frozen(FrozenEffects(generation)) => {
                 check_order(database.deferred().is_oldest(&generation))?;
                 write_generation(database, batch, &generation, &updates)?;
                 database.deferred_mut().release_oldest();
-                sync.then(|| database.sync()).transpose()?;
+                if sync {
+                    database.sync()?;
+                }
             }
         }
+
         database.runs.merge_when_full(&database.db)?;
         database.recent.sort_when_full(&database.db)
     }
 }
 
 fn check_order(is_oldest: bool) -> Result<(), StorageError> {
-    is_oldest
-        .then_some(())
-        .ok_or_else(|| StorageError::Failed("the effects of earlier blocks are not written".to_owned()))
+    if is_oldest {
+        return Ok(());
+    }
+    Err(StorageError::Failed("the effects of earlier blocks are not written".to_owned()))
 }
 
 /// Writes a generation together with `batch`. The few `updates` replace its values.
@@ -170,17 +176,20 @@ fn write_generation(
 ) -> Result<(), StorageError> {
     for family in Family::DEFERRED {
         let replaced: Vec<&[u8]> =
-            updates.iter().filter(|update| update.0 == family).map(|update| &*update.1).collect();
-        append(database, &mut batch, family, generation.updates(family).filter(|(key, _)| !replaced.contains(key)))?;
+            updates.iter().filter(|(updated, ..)| *updated == family).map(|(_, key, _)| &**key).collect();
+        let kept = generation.updates(family).filter(|(key, _)| !replaced.contains(key));
+        append(database, &mut batch, family, kept)?;
     }
     append_updates(database, &mut batch, updates)?;
     write(database, batch, &generation.receipts(), false)
 }
 
 fn append_updates(database: &Database, batch: &mut WriteBatch, updates: &[Update]) -> Result<(), StorageError> {
-    updates.chunk_by(|one, next| one.0 == next.0).try_for_each(|of_family| {
-        append(database, batch, of_family[0].0, of_family.iter().map(|(_, key, value)| (&**key, value.as_deref())))
-    })
+    for of_family in updates.chunk_by(|(one, ..), (next, ..)| one == next) {
+        let (family, ..) = of_family[0];
+        append(database, batch, family, of_family.iter().map(|(_, key, value)| (&**key, value.as_deref())))?;
+    }
+    Ok(())
 }
 
 /// Adds updates of one family to a batch. RocksDB inserts ascending keys much faster, so they are sorted by their first
@@ -195,6 +204,7 @@ fn append<'u>(
     let prefix = |(key, _): &(&[u8], _)| key.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
     let mut order: Vec<(u64, usize)> = updates.iter().map(prefix).zip(0..).collect();
     order.sort_unstable();
+
     let handle = database.family(family)?;
     for (_, index) in order {
         match updates[index] {
@@ -211,5 +221,5 @@ fn write(database: &Database, batch: WriteBatch, receipts: &[(Id, Receipt)], syn
     if receipts.is_empty() {
         return database.db.write_opt(batch, &options).map_err(database.db.failed());
     }
-    database.recent.write(&database.db, (batch, &options), receipts)
+    database.recent.write(&database.db, batch, &options, receipts)
 }
