@@ -90,7 +90,7 @@ impl ChainStore {
             None => self.blocks.finalization(block.height)?,
         };
         let next = self.ledger.validators_of_epoch(block.epoch.next().0);
-        let (Some(finalization), Some(next)) = (finalization, next) else {
+        let Some((finalization, next)) = finalization.zip(next) else {
             return Err(StorageError::Corrupt(format!(
                 "the last block {} of epoch {} has no finalization or next validator set",
                 block.height, block.epoch

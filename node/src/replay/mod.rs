@@ -6,6 +6,8 @@
 //! event record of every block, and the commitment of every checkpoint (with both the headers and the stored value). At
 //! the end it compares every ledger entry: accounts, state, history, receipts and logs.
 
+use std::ops::RangeInclusive;
+
 use bizra_ledger::ValidatorSetRecord;
 use bizra_simplex::Block;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
@@ -18,8 +20,8 @@ use crate::configuration::LoadedGenesis;
 use crate::event_store::{self, Event, EventData, EventError, EventLog, TransactionRef};
 use crate::recovery::PinnedRestarts;
 use crate::state::{
-    CommitmentError, Difference, Ledger, LedgerError, LedgerReader, Receipt, Since, compare_ledgers, rebuild,
-    rebuildable,
+    BlockOutcome, CommitmentError, Difference, Ledger, LedgerError, LedgerReader, Receipt, Since, compare_ledgers,
+    rebuild, rebuildable,
 };
 use crate::storage::{Database, StorageError};
 
@@ -58,6 +60,17 @@ pub struct ReplayReport {
     pub chain: ChainReport,
     /// Results of the index check, if it ran.
     pub indexes: IndexReport,
+}
+
+impl ReplayReport {
+    /// Counts a block that was executed again, with its transactions and events.
+    fn count_block(&mut self, outcome: &BlockOutcome, events: &EventLog) -> Result<(), ReplayError> {
+        let height = outcome.height.0;
+        self.blocks += 1;
+        self.transactions += outcome.receipts.len() as u64;
+        self.events += events.count(height).map_err(|error| ReplayError::Events(height, error))?;
+        Ok(())
+    }
 }
 
 /// The first problem that the replay found.
@@ -114,16 +127,12 @@ pub fn replay(
     let genesis_block = genesis.block();
     let blocks = BlockStore::open(source.clone(), genesis_block.clone())?;
     let reader = LedgerReader::new(source.clone());
-    let (oldest, executed) = (reader.oldest()?, reader.totals()?.height);
+    let oldest = reader.oldest()?;
+    let executed = reader.totals()?.height;
     // The writer holds the head of the event log. Nothing subscribes to new events here.
     let (_writer, events) = event_store::open(source.clone(), std::sync::Arc::new(blocks.clone()))?;
-    let base = rebuildable(oldest);
-    if base > executed {
-        return Err(ReplayError::TooShort { oldest, executed, base });
-    }
-    if base > 0 {
-        rebuild(source, target, base, since(&events, base, executed)?, &restarts.ledger())?;
-    }
+
+    let base = rebuild_base(source, target, &events, oldest..=executed, restarts)?;
     let target_blocks = BlockStore::open(target.clone(), genesis_block.clone())?;
     let mut store = ChainStore::open(target_blocks, genesis, restarts.ledger(), None)?;
     let parent = (oldest == 0).then_some(genesis_block);
@@ -149,28 +158,23 @@ pub fn replay(
         if height > executed {
             continue;
         }
+
         let finalization = block.boundary.map_or(Ok(None), |_| blocks.finalization(block.height))?;
         let outcome = store.apply_block(&mut writes, &block, &batches, finalization.as_slice())?;
         if height.is_multiple_of(BLOCKS_PER_WRITE) || height == executed {
             std::mem::replace(&mut writes, target.writes()).commit_unsynced()?;
         }
-        let record = event_store::BlockRecord::of(&outcome);
-        let stored = event_store::stored_record(source, height)?;
-        if stored != Some(record.encode()) && stored != Some(record.of_earlier_versions().encode()) {
-            return Err(ReplayError::Block { height, what: "its events differ from the stored events" });
-        }
-        report.blocks += 1;
-        report.transactions += outcome.receipts.len() as u64;
-        report.events += events.count(height).map_err(|error| ReplayError::Events(height, error))?;
+
+        compare_events(source, height, &outcome)?;
+        report.count_block(&outcome, &events)?;
         if height.is_multiple_of(CHECKPOINT_INTERVAL) {
-            if store.ledger().checkpoint(height)? != reader.checkpoint(height)? {
-                return Err(ReplayError::Block { height, what: "its commitment differs from the stored one" });
-            }
+            compare_checkpoint(&reader, store.ledger(), height)?;
             report.checkpoints += 1;
         }
         progress(height, executed);
     }
     drop(writes);
+
     report.entries = compare_ledgers(source, target, base)??;
     if let Some(height) = events.stray(first, executed)? {
         return Err(ReplayError::Block { height, what: "it has events, but is not one of the blocks that are kept" });
@@ -182,6 +186,25 @@ pub fn replay(
             verify_indexes(&blocks, genesis, &restarts.consensus(), Height(first), Height(executed), &sets)?;
     }
     Ok(report)
+}
+
+/// Writes the state from which the replay starts into `target`, and returns its height. The genesis needs no rebuild.
+fn rebuild_base(
+    source: &Database,
+    target: &Database,
+    events: &EventLog,
+    retained: RangeInclusive<u64>,
+    restarts: &PinnedRestarts,
+) -> Result<u64, ReplayError> {
+    let (oldest, executed) = retained.into_inner();
+    let base = rebuildable(oldest);
+    if base > executed {
+        return Err(ReplayError::TooShort { oldest, executed, base });
+    }
+    if base > 0 {
+        rebuild(source, target, base, since(events, base, executed)?, &restarts.ledger())?;
+    }
+    Ok(base)
 }
 
 /// Returns the validators of an epoch, including a restart's set before its first block. A restart that is rejected at
@@ -202,23 +225,40 @@ fn read_block(blocks: &BlockStore, height: u64) -> Result<(Block, Vec<bizra_chai
 fn since(events: &EventLog, base: u64, executed: u64) -> Result<Since, ReplayError> {
     let mut since = Since::default();
     for height in base + 1..=executed {
-        let more = |sum: u64, more: u64| sum.saturating_add(more);
         let of_block = events.events_of(height).map_err(|error| ReplayError::Events(height, error))?;
         for event in of_block {
             match event.data {
                 EventData::TransactionApplied { fee, .. }
                 | EventData::TransactionFailed { charged: Some((_, fee)), .. } => {
-                    since.fees = more(since.fees, fee);
+                    since.fees = since.fees.saturating_add(fee);
                 }
-                EventData::ValidatorJailed { slashed, .. } => since.slashed = more(since.slashed, slashed),
+                EventData::ValidatorJailed { slashed, .. } => since.slashed = since.slashed.saturating_add(slashed),
                 EventData::BlockFinalized { transactions, .. } => {
-                    since.transactions = more(since.transactions, transactions.into());
+                    since.transactions = since.transactions.saturating_add(transactions.into());
                 }
                 _ => {}
             }
         }
     }
     Ok(since)
+}
+
+/// Checks that a replayed block has the stored event record, which an earlier version may have written.
+fn compare_events(source: &Database, height: u64, outcome: &BlockOutcome) -> Result<(), ReplayError> {
+    let record = event_store::BlockRecord::of(outcome);
+    let stored = event_store::stored_record(source, height)?;
+    if stored == Some(record.encode()) || stored == Some(record.of_earlier_versions().encode()) {
+        return Ok(());
+    }
+    Err(ReplayError::Block { height, what: "its events differ from the stored events" })
+}
+
+/// Checks that a replayed checkpoint matches the stored one.
+fn compare_checkpoint(reader: &LedgerReader, replayed: &Ledger, height: u64) -> Result<(), ReplayError> {
+    if replayed.checkpoint(height)? == reader.checkpoint(height)? {
+        return Ok(());
+    }
+    Err(ReplayError::Block { height, what: "its commitment differs from the stored one" })
 }
 
 /// Checks that the checkpoint in a certified header matches the stored one.

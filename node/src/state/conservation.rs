@@ -55,25 +55,29 @@ pub fn verify_conservation(database: &Database) -> Result<Conservation, Conserva
         sums.accounts += 1;
         sums.balances += u128::from(Account::decode(&value)?.balance);
     }
+
     let mut surpluses = BTreeMap::<AssetId, i128>::new();
     for item in super::state_entries::stored(database)? {
         let (key, value) = item?;
         if key.0[0] == Domain::Stake as u8 {
             let Stake { reserved, unbonding } = Stake::decode(&value)?;
-            sums.stakes += u128::from(reserved) + unbonding.iter().map(|part| u128::from(part.amount)).sum::<u128>();
+            let unbonding: u128 = unbonding.iter().map(|part| u128::from(part.amount)).sum();
+            sums.stakes += u128::from(reserved) + unbonding;
         } else if key.0[0] == Domain::Holding as u8 {
             let Holding { asset, balance, .. } = Holding::decode(&value)?;
             *surpluses.entry(asset).or_default() += i128::from(balance);
         } else if key.0[0] == Domain::Asset as u8
             && let Some(number) = key.0.last_chunk()
         {
-            *surpluses.entry(AssetId(u32::from_be_bytes(*number))).or_default() -=
-                i128::from(Asset::decode(&value)?.supply);
+            let asset = AssetId(u32::from_be_bytes(*number));
+            *surpluses.entry(asset).or_default() -= i128::from(Asset::decode(&value)?.supply);
         }
     }
+
     if let Some((asset, surplus)) = surpluses.into_iter().find(|(_, surplus)| *surplus != 0) {
         return Err(ConservationError::AssetNotConserved { asset, surplus });
     }
+
     let held = sums.balances + sums.stakes + u128::from(totals.fees) + u128::from(totals.slashed);
     if held == u128::from(totals.supply) && sums.stakes == u128::from(totals.staked) {
         Ok(sums)

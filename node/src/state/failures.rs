@@ -60,6 +60,7 @@ pub(super) fn index(database: &Database, executed: u64) -> Result<(), StorageErr
     if indexed.as_deref() == Some(&executed.to_be_bytes()) {
         return Ok(());
     }
+
     let mut writes = database.writes();
     let mut waiting = 0;
     for item in database.scan(Family::Transactions, &[])? {
@@ -69,6 +70,7 @@ pub(super) fn index(database: &Database, executed: u64) -> Result<(), StorageErr
         if record.receipt.failure.is_none() {
             continue;
         }
+
         note(&mut writes, &record)?;
         waiting += 1;
         if waiting == ENTRIES_PER_WRITE {
@@ -76,6 +78,7 @@ pub(super) fn index(database: &Database, executed: u64) -> Result<(), StorageErr
             std::mem::replace(&mut writes, database.writes()).commit_unsynced()?;
         }
     }
+
     mark_indexed(&mut writes, executed)?;
     writes.commit_synced()
 }

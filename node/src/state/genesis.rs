@@ -1,7 +1,7 @@
 //! The ledger at height 0.
 
 use bizra_ledger::{Account, Domain, EntryKey, LeaderRecord, Member, Registry, StakeTotals};
-use bizra_proto::ceremony::{Genesis, decode_hex};
+use bizra_proto::ceremony::{Genesis, GenesisValidator, decode_hex};
 use bizra_proto::policy::Policy;
 use bizra_simplex::types::Digest;
 use bizra_simplex::{Block, Checkpoint};
@@ -19,12 +19,14 @@ fn state(genesis: &Genesis) -> Result<(State, Vec<(Address, Account)>), LedgerEr
     let invalid = |what: String| LedgerError::Genesis(what);
     let chain = ChainId::new(&genesis.chain_id)
         .ok_or_else(|| invalid(format!("{:?} is not a valid chain id", genesis.chain_id)))?;
-    let mut accounts = Vec::with_capacity(genesis.accounts.len());
+
     let invalid_supply = || invalid("the supply is too large".to_owned());
     let mut staked: u64 = 0;
     for validator in &genesis.validators {
         staked = validator.stake().and_then(|stake| staked.checked_add(stake)).ok_or_else(invalid_supply)?;
     }
+
+    let mut accounts = Vec::with_capacity(genesis.accounts.len());
     let mut supply = staked;
     for account in &genesis.accounts {
         let read = || Some((Address(decode_hex(&account.address)?), account.balance()?));
@@ -32,6 +34,7 @@ fn state(genesis: &Genesis) -> Result<(State, Vec<(Address, Account)>), LedgerEr
         supply = supply.checked_add(balance).ok_or_else(invalid_supply)?;
         accounts.push((address, Account { balance, ..Account::default() }));
     }
+
     genesis.parameters.check().map_err(|error| invalid(error.to_string()))?;
     let next_cutoff = genesis.parameters.epoch_blocks;
     let money = StakeTotals { staked, slashed: 0 };
@@ -39,14 +42,21 @@ fn state(genesis: &Genesis) -> Result<(State, Vec<(Address, Account)>), LedgerEr
     Ok((state, accounts))
 }
 
+/// A genesis validator as a member with its stake, or `None` if it is malformed.
+fn member(validator: &GenesisValidator) -> Option<(Member, u64)> {
+    let consensus_key = decode_hex(&validator.public_key)?;
+    let member = Member {
+        owner: Address(validator.owner(consensus_key)?),
+        name: validator.name.clone(),
+        consensus_key,
+        power: validator.power()?,
+        conduct: LeaderRecord::default(),
+    };
+    Some((member, validator.stake()?))
+}
+
 /// The members of the first validator set, each with its stake.
 fn members(genesis: &Genesis) -> Result<Vec<(Member, u64)>, LedgerError> {
-    let member = |validator: &bizra_proto::ceremony::GenesisValidator| {
-        let consensus_key = decode_hex(&validator.public_key)?;
-        let owner = Address(validator.owner(consensus_key)?);
-        let (name, power, conduct) = (validator.name.clone(), validator.power()?, LeaderRecord::default());
-        Some((Member { owner, name, consensus_key, power, conduct }, validator.stake()?))
-    };
     let invalid = |name: &str| LedgerError::Genesis(format!("validator {name} is malformed"));
     genesis.validators.iter().map(|validator| member(validator).ok_or_else(|| invalid(&validator.name))).collect()
 }
@@ -55,7 +65,7 @@ fn members(genesis: &Genesis) -> Result<Vec<(Member, u64)>, LedgerError> {
 pub(super) fn existing_state(bytes: &[u8], genesis: &Genesis) -> Result<State, LedgerError> {
     let found = State::decode(bytes)?;
     let (wanted, _) = state(genesis)?;
-    if (found.chain, found.supply) == (wanted.chain, wanted.supply) {
+    if found.chain == wanted.chain && found.supply == wanted.supply {
         return Ok(found);
     }
     Err(LedgerError::AnotherChain {
@@ -82,6 +92,7 @@ pub(super) fn write(
             lattice.add(&EntryKey::of(Domain::Account, address), bytes);
         }
     }
+
     let mut entries = StateEntries::new(database.clone());
     let registry = Registry::genesis(members(genesis)?, genesis.parameters, policy, &mut entries)?;
     for (key, value) in entries.new_entries() {

@@ -173,6 +173,7 @@ pub(super) fn value_at(
     if let Some(old) = replaced_after(database, key, height)? {
         return Ok(Some(old));
     }
+
     // Every block that is not sealed has a log.
     let mut logged = None;
     for changed in (height + 1..=executed).rev() {

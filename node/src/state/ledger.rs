@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bizra_chain::Batch;
 use bizra_ledger::{
     BlockAccounts, BlockEnvironment, BlockOutcome, Executed, Moment, Ordered, RECEIPT_BLOCKS, RECENT_BLOCKS, Receipt,
-    Registry, Report, Skipped, Sums, ValidatorSetRecord,
+    Registry, Report, Skip, Skipped, Sums, ValidatorSetRecord,
 };
 use bizra_proto::capacity::Capacity;
 use bizra_proto::ceremony::Genesis;
@@ -20,7 +20,7 @@ use bizra_transaction::{ChainId, TransactionId};
 
 use super::accounts::{self, Unwritten};
 use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, summary_key};
-use super::history::{encode_log, log_key};
+use super::history::{Change, Value, encode_log, log_key};
 use super::metrics::LedgerMetrics;
 use super::record::{STATE_KEY, State, TransactionRecord, superseded_key, totals_key};
 use super::restart::LedgerRestart;
@@ -78,6 +78,15 @@ pub struct Ledger {
     checkpoints: BTreeMap<u64, Checkpoint>,
 }
 
+/// The result of applying the ledger's rules to a block.
+struct Execution {
+    executed: Executed,
+    /// The totals after the block.
+    sums: Sums,
+    /// See [`BlockState::receipts`].
+    earlier_receipts: Vec<Option<Slice>>,
+}
+
 /// The state that the executing block reads, other than validators and totals.
 struct BlockState<'a> {
     entries: &'a mut StateEntries,
@@ -107,6 +116,7 @@ impl bizra_ledger::State for BlockState<'_> {
         if !rules.charges_failures || self.old_failures {
             self.receipts = self.database.get_many(Family::Transactions, ids.iter().map(|id| id.0.as_slice()))?;
         }
+
         // Every other transaction with a receipt has consumed its nonce.
         let blocks_reexecution = |place: usize| {
             let receipt = self.receipts.get(place).and_then(Option::as_ref);
@@ -133,10 +143,12 @@ impl Ledger {
             }
             None => genesis::write(&database, genesis, policy, genesis_hash)?,
         };
+
         metrics.executed_height.set(state.executed.cast_signed());
         failures::index(&database, state.executed)?;
         let sealer = sealing::recover(&database, state.executed)?;
         let recent = sealing::recent_blocks(&database, state.executed)?;
+
         Ok(Self {
             old_failures: failures::remain(&database, state.executed)?,
             entries: StateEntries::new(database.clone()),
@@ -255,22 +267,76 @@ impl Ledger {
     ) -> Result<(BlockOutcome, BlockChanges), StorageError> {
         let _timer = self.metrics.execution_seconds.start_timer();
         let height = block.height.0;
-        if Some(self.executed()) != block.height.previous() || batches.len() != block.batches.len() {
-            return Err(StorageError::Corrupt(format!(
-                "block {height} with {} of {} batches cannot follow executed block {}",
-                batches.len(),
-                block.batches.len(),
-                self.state.executed,
-            )));
-        }
+        self.check_is_next(block, batches)?;
 
         self.clear_committed()?;
         let restarted = self.begin_restarted(block)?;
         let transactions = Ordered::of(batches.iter().map(|batch| &batch.payload[..]))?;
-        let mut state = self.state;
-        let mut sums = Sums { fees: state.fees, money: state.money, next_cutoff: state.next_cutoff };
-        let (restarts, genesis_hash) = (Arc::clone(&self.restarts), self.genesis_hash);
-        let surroundings = BlockEnvironment {
+        let Execution { mut executed, sums, earlier_receipts } = self.run(block, &transactions)?;
+        executed.effects.splice(0..0, restarted.map(|effect| (Moment::BeforeTransactions, effect)));
+        for Report { owner, failure, .. } in &executed.reports {
+            tracing::warn!(height, %owner, ?failure, "a block reports a validator for equivocation");
+        }
+
+        let receipts = self.write_receipts(&executed, &transactions, &earlier_receipts, height, writes)?;
+        if height == self.state.next_cutoff && executed.charges_failures {
+            failures::mark_cutoff(writes, height)?;
+        }
+        let changes = self.write_changes(&executed.accounts, height, writes)?;
+
+        let hash = block.digest();
+        let summary = BlockSummary::of(hash, &receipts);
+        let leaf = BlockSummary::leaf(height, summary.transactions_root, summary.receipts_root);
+        let state = State {
+            executed: height,
+            transactions: self.state.transactions.saturating_add(receipts.len() as u64),
+            fees: sums.fees,
+            money: sums.money,
+            next_cutoff: sums.next_cutoff,
+            ..self.state
+        };
+        self.advance(block, state, &summary, writes)?;
+        let checkpoint = height.is_multiple_of(CHECKPOINT_INTERVAL).then(|| (state, self.recent.clone()));
+
+        let skipped = with_bytes(executed.skipped, &transactions, batches);
+        self.observe(&receipts, skipped.len(), executed.account_count);
+        let outcome = BlockOutcome {
+            height: block.height,
+            hash,
+            parent: block.parent,
+            time_milliseconds: block.time_milliseconds,
+            batches: block.batches.clone(),
+            receipts: Arc::new(receipts),
+            skipped,
+            charges_failures: executed.charges_failures,
+            skipped_views: executed.skipped_views,
+            effects: executed.effects,
+            reports: executed.reports,
+        };
+        Ok((outcome, BlockChanges { changes, leaf, checkpoint }))
+    }
+
+    /// Fails unless the block follows the executed one and has all its batches.
+    fn check_is_next(&self, block: &Block, batches: &[Batch]) -> Result<(), StorageError> {
+        let follows = Some(self.executed()) == block.height.previous();
+        if follows && batches.len() == block.batches.len() {
+            return Ok(());
+        }
+        Err(StorageError::Corrupt(format!(
+            "block {} with {} of {} batches cannot follow executed block {}",
+            block.height.0,
+            batches.len(),
+            block.batches.len(),
+            self.state.executed,
+        )))
+    }
+
+    /// Applies the ledger's rules to a block. This changes the registry and the entries in memory, and writes nothing.
+    fn run(&mut self, block: &Block, transactions: &[Ordered<'_>]) -> Result<Execution, StorageError> {
+        let mut sums = Sums { fees: self.state.fees, money: self.state.money, next_cutoff: self.state.next_cutoff };
+        let restarts = Arc::clone(&self.restarts);
+        let genesis_hash = self.genesis_hash;
+        let environment = BlockEnvironment {
             recent: &self.recent,
             domain: &|epoch| Self::domain(&restarts, genesis_hash, epoch),
             verify: &bizra_transaction::verify,
@@ -282,33 +348,34 @@ impl Ledger {
             old_failures: self.old_failures,
             receipts: Vec::new(),
         };
+
         let executed =
-            bizra_ledger::execute(block, &transactions, &mut sums, &mut self.registry, &mut context, &surroundings)?;
-        let known = context.receipts;
-        let Executed {
-            accounts,
-            account_count,
-            charges_failures,
-            skipped_views,
-            receipts: placed,
-            skipped,
-            mut effects,
-            reports,
-        } = executed;
-        effects.splice(0..0, restarted.map(|effect| (Moment::BeforeTransactions, effect)));
-        for Report { owner, failure, .. } in &reports {
-            tracing::warn!(height, %owner, ?failure, "a block reports a validator for equivocation");
-        }
-        let mut receipts = Vec::with_capacity(placed.len());
-        for (receipt, place) in placed {
-            if let Some(Some(known)) = known.get(place) {
+            bizra_ledger::execute(block, transactions, &mut sums, &mut self.registry, &mut context, &environment)?;
+        Ok(Execution { executed, sums, earlier_receipts: context.receipts })
+    }
+
+    /// Writes a block's receipts, and returns them in execution order.
+    fn write_receipts(
+        &mut self,
+        executed: &Executed,
+        transactions: &[Ordered<'_>],
+        earlier_receipts: &[Option<Slice>],
+        height: u64,
+        writes: &mut Writes<'_>,
+    ) -> Result<Vec<Receipt>, StorageError> {
+        let mut receipts = Vec::with_capacity(executed.receipts.len());
+        for &(receipt, place) in &executed.receipts {
+            if let Some(Some(earlier)) = earlier_receipts.get(place) {
                 // A snapshot at an earlier cut-off may still need the replaced receipt.
-                writes.put(Family::Ledger, &superseded_key(height, &receipt.id), known)?;
+                writes.put(Family::Ledger, &superseded_key(height, &receipt.id), earlier)?;
             }
+
             let Some(Ordered { batch, offset, bytes, .. }) = transactions.get(place).copied() else { continue };
             let record = TransactionRecord { receipt, batch, offset, length: bytes.len() as u16 };
             writes.put(Family::Transactions, &receipt.id.0, &record.encode())?;
-            if !charges_failures {
+
+            // Under these rules a failure uses no nonce, so only its receipt prevents another execution.
+            if !executed.charges_failures {
                 self.unwritten.add_executed(receipt.id);
                 if receipt.failure.is_some() {
                     failures::note(writes, &record)?;
@@ -317,25 +384,38 @@ impl Ledger {
             }
             receipts.push(receipt);
         }
-        if height == state.next_cutoff && charges_failures {
-            failures::mark_cutoff(writes, height)?;
-        }
-        state.executed = height;
-        state.transactions = state.transactions.saturating_add(receipts.len() as u64);
-        (state.fees, state.money, state.next_cutoff) = (sums.fees, sums.money, sums.next_cutoff);
+        Ok(receipts)
+    }
 
+    /// Writes a block's changed accounts and entries, and its change log. Returns each change with its new value.
+    fn write_changes(
+        &mut self,
+        accounts: &BlockAccounts,
+        height: u64,
+        writes: &mut Writes<'_>,
+    ) -> Result<Vec<(Change, Value)>, StorageError> {
         let mut changes = Vec::with_capacity(accounts.touched().len());
-        accounts::write(&accounts, writes, height, &mut changes)?;
+        accounts::write(accounts, writes, height, &mut changes)?;
         self.entries.write(writes, height, &mut changes)?;
         writes.put(Family::Ledger, &log_key(height), &encode_log(changes.iter().map(|(change, _)| change)))?;
-        accounts::remember(&accounts, &mut self.unwritten);
-        let hash = block.digest();
-        let summary = BlockSummary::of(hash, &receipts);
-        let leaf = BlockSummary::leaf(height, summary.transactions_root, summary.receipts_root);
-        self.recent.push_back(hash);
+        accounts::remember(accounts, &mut self.unwritten);
+        Ok(changes)
+    }
+
+    /// Makes `block` the executed block, and writes its summary and the totals after it.
+    fn advance(
+        &mut self,
+        block: &Block,
+        state: State,
+        summary: &BlockSummary,
+        writes: &mut Writes<'_>,
+    ) -> Result<(), StorageError> {
+        let height = block.height.0;
+        self.recent.push_back(summary.hash);
         if self.recent.len() > RECENT_BLOCKS as usize {
             self.recent.pop_front();
         }
+
         writes.put(Family::Ledger, STATE_KEY, &state.encode())?;
         failures::mark_indexed(writes, height)?;
         writes.put(Family::Ledger, &summary_key(height), &summary.encode())?;
@@ -344,38 +424,15 @@ impl Ledger {
             writes.put(Family::Ledger, &totals_key(height), &state.encode())?;
         }
         self.state = state;
+
         // The effects of an epoch's last block are not deferred. The light client link to the next epoch is written
         // with them. Startup also needs the validators of the last finalized block, and those that a restart names are
         // known only after this block is executed. A snapshot reads its cut-off from the database.
-        if is_cutoff || block.boundary.is_some() || self.restarts.iter().any(|restart| restart.height == height) {
+        let ends_epoch = block.boundary.is_some() || self.restarts.iter().any(|restart| restart.height == height);
+        if is_cutoff || ends_epoch {
             writes.include_deferred();
         }
-        let checkpoint = height.is_multiple_of(CHECKPOINT_INTERVAL).then(|| (state, self.recent.clone()));
-
-        let skipped = skipped.into_iter().filter_map(|(place, id, reason)| {
-            let Ordered { batch, offset, trace, bytes } = *transactions.get(place)?;
-            let (start, payload) = (offset as usize, &batches.get(usize::from(batch))?.payload);
-            let bytes = payload.slice(start..start + bytes.len());
-            Some(Skipped { position: place as u32, id, reason, trace, bytes })
-        });
-        let skipped: Vec<Skipped> = skipped.collect();
-        self.observe(&receipts, skipped.len());
-        self.metrics.accounts.set(account_count.unwrap_or_default().cast_signed());
-        self.metrics.accounts_max.set(self.capacity().entries_max.get().try_into().unwrap_or(i64::MAX));
-        let outcome = BlockOutcome {
-            height: block.height,
-            hash,
-            parent: block.parent,
-            time_milliseconds: block.time_milliseconds,
-            batches: block.batches.clone(),
-            receipts: Arc::new(receipts),
-            skipped,
-            charges_failures,
-            skipped_views,
-            effects,
-            reports,
-        };
-        Ok((outcome, BlockChanges { changes, leaf, checkpoint }))
+        Ok(())
     }
 
     /// Clears the unwritten effects once they are committed.
@@ -388,13 +445,38 @@ impl Ledger {
         Ok(())
     }
 
-    fn observe(&self, receipts: &[Receipt], skipped: usize) {
+    fn observe(&self, receipts: &[Receipt], skipped: usize, account_count: Option<u64>) {
         self.metrics.executed_height.set(self.state.executed.cast_signed());
         self.metrics.skipped.inc_by(skipped as u64);
-        let failed = receipts.iter().filter(|receipt| receipt.failure.is_some());
-        let failures = failed.map(|receipt| self.metrics.count_receipt(receipt.failure, 1)).count();
-        self.metrics.count_receipt(None, (receipts.len() - failures) as u64);
+
+        let mut applied = 0;
+        for receipt in receipts {
+            match receipt.failure {
+                Some(failure) => self.metrics.count_receipt(Some(failure), 1),
+                None => applied += 1,
+            }
+        }
+        self.metrics.count_receipt(None, applied);
+
+        self.metrics.accounts.set(account_count.unwrap_or_default().cast_signed());
+        self.metrics.accounts_max.set(self.capacity().entries_max.get().try_into().unwrap_or(i64::MAX));
     }
+}
+
+/// Adds to each skipped transaction its bytes, which share the memory of its batch.
+fn with_bytes(
+    skipped: Vec<(usize, TransactionId, Skip)>,
+    transactions: &[Ordered<'_>],
+    batches: &[Batch],
+) -> Vec<Skipped> {
+    let skipped = skipped.into_iter().filter_map(|(place, id, reason)| {
+        let Ordered { batch, offset, trace, bytes } = *transactions.get(place)?;
+        let payload = &batches.get(usize::from(batch))?.payload;
+        let start = offset as usize;
+        let bytes = payload.slice(start..start + bytes.len());
+        Some(Skipped { position: place as u32, id, reason, trace, bytes })
+    });
+    skipped.collect()
 }
 
 /// True if an earlier receipt prevents a transaction from being executed again at this height. A receipt that is not

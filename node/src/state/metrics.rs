@@ -41,15 +41,19 @@ impl LedgerMetrics {
                     .buckets(prometheus::exponential_buckets(0.000_1, 2.0, 14)?),
             )?,
         };
+
         registry.register(Box::new(metrics.receipts.clone()))?;
         registry.register(Box::new(metrics.skipped.clone()))?;
         registry.register(Box::new(metrics.accounts.clone()))?;
         registry.register(Box::new(metrics.accounts_max.clone()))?;
         registry.register(Box::new(metrics.executed_height.clone()))?;
         registry.register(Box::new(metrics.execution_seconds.clone()))?;
+
         // A series that exists from the start can be alerted on before its first event.
         let outcomes = Failure::ALL.map(Failure::reason).into_iter().chain([APPLIED]);
-        outcomes.for_each(|outcome| metrics.receipts.with_label_values(&[outcome]).reset());
+        for outcome in outcomes {
+            metrics.receipts.with_label_values(&[outcome]).reset();
+        }
         Ok(metrics)
     }
 

@@ -55,6 +55,7 @@ impl Ledger {
         let latest = self.registry.latest()?;
         let before = latest.epoch.checked_sub(1).and_then(|epoch| self.registry.set(epoch));
         let mut owners = before.map(|before| changed_owners(before, latest)).unwrap_or_default();
+
         // A node never reaches the cut-off of an epoch whose version it does not support (P3).
         if let Some(protocol) = Protocol::known(Version(latest.version)) {
             let mut next = self.registry.clone();
@@ -63,6 +64,7 @@ impl Ledger {
             owners.extend(changed_owners(latest, next.latest()?));
             owners.extend(outcome.limits.iter().map(|(owner, _)| *owner));
         }
+
         let by_approval = self.policy().admission == Admission::Approval;
         let classify = |owner: Address| {
             let is_proven =

@@ -155,7 +155,8 @@ impl LedgerReader {
 
     /// Assets at the last executed height, up to the first that does not exist.
     pub fn assets(&self, ids: impl Iterator<Item = AssetId>) -> Result<AtHeight<Vec<(AssetId, Asset)>>, StorageError> {
-        let (mut assets, height) = (Vec::new(), self.totals()?.height);
+        let height = self.totals()?.height;
+        let mut assets = Vec::new();
         for id in ids {
             match self.asset(id, Some(height))? {
                 AtHeight::Found(Some(asset), _) => assets.push((id, asset)),
@@ -226,6 +227,7 @@ impl LedgerReader {
             let value = self.database.get(Family::State, &key(epoch).0)?;
             return value.map(|bytes| ValidatorSetRecord::decode(&bytes)).transpose();
         }
+
         let mut last = None;
         for item in self.database.scan(Family::State, &key(0).0)? {
             let (name, value) = item?;
@@ -246,11 +248,13 @@ impl LedgerReader {
         if wanted > before {
             return Ok(AtHeight::Future { executed: before });
         }
+
         let now = match key.account() {
             Some(address) => self.database.get(Family::Accounts, &address.0)?,
             None => self.database.get(Family::State, &key.0)?,
         };
         let previous = history::value_at(&self.database, key, wanted, self.totals()?.height)?;
+
         let oldest = oldest_retained(&self.database)?;
         if wanted < oldest {
             return Ok(AtHeight::Pruned { oldest });
@@ -344,8 +348,8 @@ impl LedgerReader {
     pub fn has_receipts(&self, height: u64, receipts: &[Receipt]) -> Result<bool, StorageError> {
         let Some(summary) = self.block_summary(height)? else { return Ok(false) };
         let ids: Vec<TransactionId> = receipts.iter().map(|receipt| receipt.id).collect();
-        let stored = self.transactions(&ids)?.into_iter().zip(receipts);
-        let equal = stored.into_iter().all(|(stored, receipt)| {
+        let stored = self.transactions(&ids)?;
+        let equal = stored.into_iter().zip(receipts).all(|(stored, receipt)| {
             stored.is_none_or(|stored| stored.receipt == *receipt || stored.receipt.height > height)
         });
         Ok(equal && summary == BlockSummary::of(summary.hash, receipts))

@@ -17,7 +17,7 @@ use super::record::{LATTICE_KEY, STATE_KEY, SUPERSEDED, State, TransactionRecord
 use super::restart::LedgerRestart;
 use super::sealing::{CommitmentError, commitment, encode_lattice};
 use super::state_entries;
-use crate::storage::{Database, Entry, Family, StorageError};
+use crate::storage::{Database, Entry, Family, StorageError, Writes};
 
 /// Entries per write batch to the target database.
 const ENTRIES_PER_WRITE: usize = 10_000;
@@ -53,12 +53,103 @@ fn previous(source: &Database, checkpoint: u64, executed: u64) -> Result<BTreeMa
             previous.insert(entry, old);
         }
     }
-    for height in executed - executed % CHECKPOINT_INTERVAL + 1..=executed {
+
+    let last_sealed = executed - executed % CHECKPOINT_INTERVAL;
+    for height in last_sealed + 1..=executed {
         for change in read_log(source, height)? {
             previous.entry(change.key).or_insert(change.old);
         }
     }
     Ok(previous)
+}
+
+/// Writes state entries to the target database in batches, and sums them.
+struct EntryWriter<'a> {
+    target: &'a Database,
+    writes: Writes<'a>,
+    /// The number of entries in `writes`.
+    waiting: usize,
+    lattice: LtHash,
+    staked: u64,
+}
+
+impl<'a> EntryWriter<'a> {
+    fn new(target: &'a Database) -> Self {
+        Self { target, writes: target.writes(), waiting: 0, lattice: LtHash::default(), staked: 0 }
+    }
+
+    fn put(&mut self, key: EntryKey, value: &[u8]) -> Result<(), StorageError> {
+        self.lattice.add(&key, value);
+        if key.0[0] == Domain::Stake as u8 {
+            self.staked = self.staked.checked_add(Stake::decode(value)?.total()).ok_or_else(|| corrupt("a stake"))?;
+        }
+
+        match key.account() {
+            Some(address) => self.writes.put(Family::Accounts, &address.0, value)?,
+            None => self.writes.put(Family::State, &key.0, value)?,
+        }
+
+        self.waiting += 1;
+        if self.waiting == ENTRIES_PER_WRITE {
+            self.waiting = 0;
+            std::mem::replace(&mut self.writes, self.target.writes()).commit_unsynced()?;
+        }
+        Ok(())
+    }
+}
+
+/// Copies all state entries. The values in `previous` replace the current ones.
+fn copy_entries(
+    source: &Database,
+    previous: BTreeMap<EntryKey, Value>,
+    writer: &mut EntryWriter<'_>,
+) -> Result<(), StorageError> {
+    for item in source.scan(Family::Accounts, &[])? {
+        let (address, value) = item?;
+        let address = Address((*address).try_into().map_err(|_| corrupt("the address of an account"))?);
+        let key = EntryKey::of(Domain::Account, address);
+        if !previous.contains_key(&key) {
+            writer.put(key, &value)?;
+        }
+    }
+
+    for item in state_entries::stored(source)? {
+        let (key, value) = item?;
+        if !previous.contains_key(&key) {
+            writer.put(key, &value)?;
+        }
+    }
+
+    for (key, old) in previous {
+        if let Some(value) = old.bytes() {
+            writer.put(key, value)?;
+        }
+    }
+    Ok(())
+}
+
+/// Copies the receipts up to a checkpoint.
+fn copy_receipts(source: &Database, checkpoint: u64, writes: &mut Writes<'_>) -> Result<(), StorageError> {
+    for item in source.scan(Family::Transactions, &[])? {
+        let (id, value) = item?;
+        if TransactionRecord::height(&value)? <= checkpoint {
+            writes.put(Family::Transactions, &id, &value)?;
+        }
+    }
+    Ok(())
+}
+
+/// Copies the summaries of the recent blocks up to a checkpoint, and returns their digests, oldest first.
+fn copy_summaries(source: &Database, checkpoint: u64, writes: &mut Writes<'_>) -> Result<Vec<Digest>, StorageError> {
+    let mut recent = Vec::new();
+    for height in checkpoint.saturating_sub(RECENT_BLOCKS - 1)..=checkpoint {
+        let summary = source.get(Family::Ledger, &summary_key(height))?;
+        let summary =
+            summary.ok_or_else(|| StorageError::Corrupt(format!("the summary of block {height} is missing")))?;
+        recent.push(super::BlockSummary::decode(&summary)?.hash);
+        writes.put(Family::Ledger, &summary_key(height), &summary)?;
+    }
+    Ok(recent)
 }
 
 /// Writes the state at `checkpoint` to the empty database `target`, so that a ledger can be opened on it, and compares
@@ -72,60 +163,15 @@ pub fn rebuild(
 ) -> Result<(), CommitmentError> {
     let state = source.get(Family::Ledger, STATE_KEY)?.unwrap_or_default();
     let now = State::decode(&state)?;
-    let mut previous = previous(source, checkpoint, now.executed)?;
-    let mut lattice = LtHash::default();
-    let mut staked: u64 = 0;
-    let mut writes = target.writes();
-    let mut waiting = 0;
-    let mut put = |key: EntryKey, value: &[u8]| -> Result<(), StorageError> {
-        lattice.add(&key, value);
-        if key.0[0] == Domain::Stake as u8 {
-            staked = staked.checked_add(Stake::decode(value)?.total()).ok_or_else(|| corrupt("a stake"))?;
-        }
-        match key.account() {
-            Some(address) => writes.put(Family::Accounts, &address.0, value)?,
-            None => writes.put(Family::State, &key.0, value)?,
-        }
-        waiting += 1;
-        if waiting == ENTRIES_PER_WRITE {
-            waiting = 0;
-            std::mem::replace(&mut writes, target.writes()).commit_unsynced()?;
-        }
-        Ok(())
-    };
-    for item in source.scan(Family::Accounts, &[])? {
-        let (address, value) = item?;
-        let address = Address((*address).try_into().map_err(|_| corrupt("the address of an account"))?);
-        let key = EntryKey::of(Domain::Account, address);
-        if !previous.contains_key(&key) {
-            put(key, &value)?;
-        }
-    }
-    for item in state_entries::stored(source)? {
-        let (key, value) = item?;
-        if !previous.contains_key(&key) {
-            put(key, &value)?;
-        }
-    }
-    while let Some((key, old)) = previous.pop_first() {
-        if let Some(value) = old.bytes() {
-            put(key, value)?;
-        }
-    }
-    for item in source.scan(Family::Transactions, &[])? {
-        let (id, value) = item?;
-        if TransactionRecord::height(&value)? <= checkpoint {
-            writes.put(Family::Transactions, &id, &value)?;
-        }
-    }
-    let mut recent: Vec<Digest> = Vec::new();
-    for height in checkpoint.saturating_sub(RECENT_BLOCKS - 1)..=checkpoint {
-        let summary = source.get(Family::Ledger, &summary_key(height))?;
-        let summary =
-            summary.ok_or_else(|| StorageError::Corrupt(format!("the summary of block {height} is missing")))?;
-        recent.push(super::BlockSummary::decode(&summary)?.hash);
-        writes.put(Family::Ledger, &summary_key(height), &summary)?;
-    }
+
+    let previous = previous(source, checkpoint, now.executed)?;
+    let mut writer = EntryWriter::new(target);
+    copy_entries(source, previous, &mut writer)?;
+    let EntryWriter { mut writes, lattice, staked, .. } = writer;
+
+    copy_receipts(source, checkpoint, &mut writes)?;
+    let recent = copy_summaries(source, checkpoint, &mut writes)?;
+
     let less = |now: u64, since: u64| now.checked_sub(since).ok_or_else(|| corrupt("the totals"));
     let state = State {
         executed: checkpoint,
@@ -135,6 +181,7 @@ pub fn rebuild(
         next_cutoff: next_cutoff(source, checkpoint, restarts)?,
         ..now
     };
+
     let value = source.get(Family::Ledger, &checkpoint_key(checkpoint))?;
     let value = value.ok_or_else(|| StorageError::Corrupt(format!("checkpoint {checkpoint} is missing")))?;
     let stored = decode_checkpoint(checkpoint, &value)?;
@@ -142,6 +189,7 @@ pub fn rebuild(
     if found != stored.state {
         return Err(CommitmentError::Differs { height: checkpoint, found, stored: stored.state });
     }
+
     writes.put(Family::Ledger, &checkpoint_key(checkpoint), &encode_checkpoint(&stored))?;
     writes.put(Family::Ledger, LATTICE_KEY, &encode_lattice(&lattice, &state))?;
     writes.put(Family::Ledger, STATE_KEY, &state.encode())?;
@@ -187,8 +235,9 @@ pub fn compare_ledgers(
         };
         let mut stored = stored.scan(family, &[])?.filter(counts);
         let mut replayed = replayed.scan(family, &[])?.filter(counts);
+
         loop {
-            let difference = match (stored.next().transpose()?, replayed.next().transpose()?) {
+            let (key, what) = match (stored.next().transpose()?, replayed.next().transpose()?) {
                 (None, None) => break,
                 (Some((key, value)), Some((other, wanted))) if key == other => {
                     if value == wanted {
@@ -201,7 +250,7 @@ pub fn compare_ledgers(
                 (_, Some((other, _))) => (other, "is missing"),
                 (Some((key, _)), None) => (key, "was not written by any block"),
             };
-            return Ok(Err(Difference { family, key: hex::encode(difference.0), what: difference.1 }));
+            return Ok(Err(Difference { family, key: hex::encode(key), what }));
         }
     }
     Ok(Ok(equal))

@@ -97,8 +97,10 @@ impl TransactionRecord {
             let batch = fields.u16()?;
             let offset = fields.u32()?;
             let packed = fields.u16()?;
-            let (length, failed_action) = (packed % (1 << LENGTH_BITS), ((packed >> LENGTH_BITS) as u8).checked_sub(1));
             fields.end()?;
+
+            let length = packed % (1 << LENGTH_BITS);
+            let failed_action = ((packed >> LENGTH_BITS) as u8).checked_sub(1);
             Some(Self { receipt: Receipt { id, height, index, failure, failed_action, trace }, batch, offset, length })
         };
         read().ok_or_else(|| corrupt("a receipt"))

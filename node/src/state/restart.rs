@@ -106,6 +106,7 @@ impl LedgerRestart {
                 signed = signed.saturating_add(member.power);
             }
         }
+
         let total = set.total();
         if Thresholds::of(total).is_quorum(signed) {
             return Ok(());
@@ -120,8 +121,8 @@ impl LedgerRestart {
 
     /// The validator set that the restart names. It first appears in the state of the first block after the restart.
     pub(crate) fn set(&self, version: u32) -> ValidatorSetRecord {
-        let (epoch, cutoff) = (self.epoch, self.height.saturating_add(1));
-        ValidatorSetRecord { epoch, cutoff, version, members: self.members.clone() }
+        let cutoff = self.height.saturating_add(1);
+        ValidatorSetRecord { epoch: self.epoch, cutoff, version, members: self.members.clone() }
     }
 }
 
@@ -161,9 +162,11 @@ impl Ledger {
         if found != restart.block || self.executed().0 != height {
             return Err(RestartError::Block { number, height, wanted: restart.block, found });
         }
+
         let epoch = restart.block_epoch;
         let set = self.validators_of_epoch(epoch).ok_or(RestartError::NoSet { number, epoch })?;
         restart.weigh(&set, |owner| self.owner_keys(owner))?;
+
         let found = self.state_commitment();
         if found != restart.state {
             return Err(RestartError::State { number, height, wanted: restart.state, found });
@@ -201,9 +204,11 @@ impl Ledger {
                 block.height, block.epoch, restart.epoch
             )));
         }
+
         let set = restart.set(self.restarted_version(&restart));
         self.registry.restart(set, restart.block_epoch, &mut self.entries)?;
         self.state.next_cutoff = restart.cutoff(self.registry.parameters().epoch_blocks);
+
         tracing::warn!(
             number = restart.number,
             epoch = restart.epoch,

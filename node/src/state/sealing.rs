@@ -88,21 +88,26 @@ pub(super) fn recover(database: &Database, executed: u64) -> Result<Sealer, Stor
             "the state commitment is for height {checkpoint}, not for the last checkpoint"
         )));
     }
-    let (mut changes, mut leaves) = (Vec::new(), Vec::new());
+
+    let mut changes = Vec::new();
+    let mut leaves = Vec::new();
     for height in checkpoint + 1..=executed {
         changes.append(&mut read_log(database, height)?);
         let BlockSummary { transactions_root, receipts_root, .. } = summary(database, height)?;
         leaves.push(BlockSummary::leaf(height, transactions_root, receipts_root));
     }
-    let with_current_value = |change: &Change| -> Result<_, StorageError> {
-        let value = match change.key.account() {
-            Some(address) => database.get(Family::Accounts, &address.0)?,
-            None => database.get(Family::State, &change.key.0)?,
-        };
-        Ok((change.clone(), Value::entry(value)))
-    };
-    let unsealed = Unsealed::recover(lattice, &changes.iter().map(with_current_value).collect::<Result<Vec<_>, _>>()?);
+
+    let current = changes.iter().map(|change| Ok((change.clone(), current_value(database, &change.key)?)));
+    let unsealed = Unsealed::recover(lattice, &current.collect::<Result<Vec<_>, StorageError>>()?);
     Ok(Sealer(Arc::new(Mutex::new(Interval { unsealed, changes, leaves }))))
+}
+
+fn current_value(database: &Database, key: &EntryKey) -> Result<Value, StorageError> {
+    let value = match key.account() {
+        Some(address) => database.get(Family::Accounts, &address.0)?,
+        None => database.get(Family::State, &key.0)?,
+    };
+    Ok(Value::entry(value))
 }
 
 impl Sealer {
@@ -123,6 +128,7 @@ impl Sealer {
         changes.extend(block.changes.into_iter().map(|(change, _)| change));
         leaves.push(block.leaf);
         let Some((totals, recent)) = block.checkpoint else { return Ok(None) };
+
         writes.include_deferred();
         let height = totals.executed;
         write_history(writes, height, changes)?;
@@ -131,6 +137,7 @@ impl Sealer {
         for logged in height.saturating_sub(CHECKPOINT_INTERVAL) + 1..=height {
             writes.delete(Family::Ledger, &log_key(logged))?;
         }
+
         let receipts = merkle::root(&std::mem::take(leaves));
         let checkpoint = Checkpoint { height: Height(height), state: commitment(lattice, &totals, &recent), receipts };
         writes.put(Family::Ledger, &checkpoint_key(height), &encode_checkpoint(&checkpoint))?;
@@ -184,6 +191,7 @@ pub fn verify_commitment(database: &Database) -> Result<Checkpoint, CommitmentEr
     let checkpoint = totals.executed;
     let executed = database.get(Family::Ledger, STATE_KEY)?.map(|bytes| State::decode(&bytes)).transpose()?;
     let executed = executed.map_or(checkpoint, |state| state.executed);
+
     // The first change after the checkpoint holds the value at the checkpoint.
     let mut before = BTreeMap::new();
     for height in checkpoint + 1..=executed {
@@ -191,16 +199,21 @@ pub fn verify_commitment(database: &Database) -> Result<Checkpoint, CommitmentEr
             before.entry(key).or_insert(old);
         }
     }
+
     let mut lattice = sum_entries(database, &before)?;
     for (key, old) in &before {
-        old.bytes().into_iter().for_each(|bytes| lattice.add(key, bytes));
+        if let Some(bytes) = old.bytes() {
+            lattice.add(key, bytes);
+        }
     }
     let found = commitment(&lattice, &totals, &recent_blocks(database, checkpoint)?);
+
     let value = database.get(Family::Ledger, &checkpoint_key(checkpoint))?;
     let value = value.ok_or_else(|| StorageError::Corrupt(format!("checkpoint {checkpoint} is missing")))?;
     let stored = decode_checkpoint(checkpoint, &value)?;
     // The genesis has no commitment in any header.
-    if (found == stored.state || checkpoint == 0) && lattice == stored_lattice {
+    let matches_checkpoint = found == stored.state || checkpoint == 0;
+    if matches_checkpoint && lattice == stored_lattice {
         Ok(stored)
     } else {
         Err(CommitmentError::Differs { height: checkpoint, found, stored: stored.state })

@@ -87,11 +87,15 @@ impl SnapshotSource<'_> {
         value.ok_or_else(|| StorageError::Corrupt(format!("{what} of cut-off {} is missing", self.cutoff)))
     }
 
+    /// The height of the last checkpoint.
+    fn sealed(&self) -> u64 {
+        self.executed - self.executed % CHECKPOINT_INTERVAL
+    }
+
     /// Entries that the blocks above the last checkpoint changed, as they were at the cut-off.
     fn logged(&self) -> Result<BTreeMap<EntryKey, Stored>, StorageError> {
-        let sealed = self.executed - self.executed % CHECKPOINT_INTERVAL;
         let mut before = BTreeMap::new();
-        for height in sealed.max(self.cutoff) + 1..=self.executed {
+        for height in self.sealed().max(self.cutoff) + 1..=self.executed {
             let Some(log) = self.view.get(Family::Ledger, &log_key(height))? else { continue };
             for change in decode_log(height, &log)? {
                 before.entry(change.key).or_insert_with(|| change.old.bytes().map(<[u8]>::to_vec));
@@ -102,7 +106,7 @@ impl SnapshotSource<'_> {
 
     /// Entries that the checkpoints above the cut-off changed, as they were at the cut-off.
     fn historical(&self) -> Result<impl Iterator<Item = Result<(EntryKey, Stored), StorageError>> + '_, StorageError> {
-        let sealed_since = self.executed - self.executed % CHECKPOINT_INTERVAL > self.cutoff;
+        let sealed_since = self.sealed() > self.cutoff;
         let mut history = if sealed_since { Some(self.view.history()?) } else { None };
         let mut next = move || -> Result<Option<(EntryKey, Stored)>, StorageError> {
             let Some(history) = &mut history else { return Ok(None) };
@@ -114,6 +118,7 @@ impl SnapshotSource<'_> {
                     history.advance(&history_key(&key.0, self.cutoff + 1))?;
                     continue;
                 }
+
                 let oldest = decode_history(checkpoint, value)?.into_iter().next();
                 let (_, old) = oldest.ok_or_else(|| corrupt("history"))?;
                 history.advance(&history_key(&key.0, u64::MAX))?;
@@ -186,26 +191,32 @@ pub fn read_snapshot<E: From<StorageError>>(
     let state = view.get(Family::Ledger, STATE_KEY)?.unwrap_or_default();
     let executed = State::decode(&state)?.executed;
     let reading = SnapshotSource { view: &view, cutoff, executed };
+
     let height = cutoff.to_be_bytes().to_vec();
     let checkpoint = reading.required(&checkpoint_key(cutoff), "the checkpoint")?;
     take(SnapshotItem { section: Section::Checkpoint, key: height.clone(), value: checkpoint })?;
     let totals = reading.required(&totals_key(cutoff), "the totals")?;
     take(SnapshotItem { section: Section::Totals, key: height, value: totals })?;
+
     for height in (cutoff + 1).saturating_sub(RECENT_BLOCKS)..=cutoff {
         let value = reading.required(&summary_key(height), "a block's summary")?;
         take(SnapshotItem { section: Section::Block, key: height.to_be_bytes().to_vec(), value })?;
     }
+
     let logged = reading.logged()?.into_iter().map(Ok);
     for entry in merge(merge(reading.historical()?, logged), reading.current()?) {
         if let (key, Some(value)) = entry? {
             take(SnapshotItem { section: Section::Entry, key: key.0.to_vec(), value })?;
         }
     }
+
     let mut take_receipt =
         |(id, value): StoredReceipt| take(SnapshotItem { section: Section::Receipt, key: id.to_vec(), value });
     if failures::are_charged(&view, cutoff)? {
         return failures::listed(&view, cutoff)?.into_iter().try_for_each(take_receipt);
     }
+
+    // A view excludes unsettled receipts.
     database.settle(Family::Transactions)?;
     let view = database.view();
     let reading = SnapshotSource { view: &view, ..reading };
@@ -221,6 +232,7 @@ pub fn cutoffs_since(database: &Database, oldest: u64) -> Result<Vec<u64>, Stora
     let epoch_blocks = super::LedgerReader::new(database.clone()).parameters()?.epoch_blocks;
     let newest = totals.next_cutoff.saturating_sub(epoch_blocks);
     let cutoffs = std::iter::successors(Some(newest), |cutoff| cutoff.checked_sub(epoch_blocks.max(1)));
+
     let mut found = Vec::new();
     for cutoff in cutoffs.take_while(|cutoff| *cutoff > 0 && *cutoff >= oldest) {
         // A restart skips cut-offs: those heights are never reached or are ordinary blocks.
@@ -290,6 +302,7 @@ pub fn seal_snapshot(database: &Database, cutoff: u64) -> Result<Checkpoint, Sto
     };
     let checkpoint = decode_checkpoint(cutoff, &stored(&checkpoint_key(cutoff), "checkpoint")?)?;
     let totals = State::decode(&stored(&totals_key(cutoff), "totals")?)?;
+
     let lattice = imported_lattice(database)?;
     let found = commitment(&lattice, &totals, &recent_blocks(database, cutoff)?);
     if found != checkpoint.state || totals.executed != cutoff {
@@ -298,6 +311,7 @@ pub fn seal_snapshot(database: &Database, cutoff: u64) -> Result<Checkpoint, Sto
             "the snapshot at {cutoff} has commitment {found}, but its checkpoint states {named}"
         )));
     }
+
     let mut writes = database.writes();
     writes.put(Family::Ledger, LATTICE_KEY, &encode_lattice(&lattice, &totals))?;
     // The effects of the cut-off block itself are not in the snapshot.

@@ -11,8 +11,14 @@ use crate::storage::{Database, Family, StorageError, Writes};
 pub(super) struct StateEntries {
     database: Database,
     unwritten: HashMap<EntryKey, Value>,
-    /// The value before the block and now, of each entry that the block has prefetched or set.
-    block: HashMap<EntryKey, (Value, Value)>,
+    /// The entries that the block has prefetched or set.
+    block: HashMap<EntryKey, BlockEntry>,
+}
+
+/// An entry's value before the block and now.
+struct BlockEntry {
+    old: Value,
+    now: Value,
 }
 
 impl StateEntries {
@@ -22,7 +28,7 @@ impl StateEntries {
 
     /// The current values of the entries that the block has touched, in no particular order.
     pub(super) fn new_entries(&self) -> impl Iterator<Item = (&EntryKey, &[u8])> {
-        self.block.iter().filter_map(|(key, (_, now))| Some((key, now.bytes()?)))
+        self.block.iter().filter_map(|(key, entry)| Some((key, entry.now.bytes()?)))
     }
 
     /// Adds the block's changes to its writes, and to `changes` in key order, each with its new value.
@@ -33,7 +39,7 @@ impl StateEntries {
         changes: &mut Vec<(Change, Value)>,
     ) -> Result<(), StorageError> {
         let first = changes.len();
-        for (key, (old, now)) in std::mem::take(&mut self.block) {
+        for (key, BlockEntry { old, now }) in std::mem::take(&mut self.block) {
             if old == now {
                 continue;
             }
@@ -54,7 +60,7 @@ impl StateEntries {
     }
 
     fn in_memory(&self, key: &EntryKey) -> Option<&Value> {
-        self.block.get(key).map(|(_, now)| now).or_else(|| self.unwritten.get(key))
+        self.block.get(key).map(|entry| &entry.now).or_else(|| self.unwritten.get(key))
     }
 }
 
@@ -67,10 +73,11 @@ impl Entries for StateEntries {
     }
 
     fn set(&mut self, key: EntryKey, value: Option<Vec<u8>>) -> Result<(), StorageError> {
-        if let Some((_, now)) = self.block.get_mut(&key) {
-            *now = Value::entry(value);
+        if let Some(entry) = self.block.get_mut(&key) {
+            entry.now = Value::entry(value);
         } else {
-            self.block.insert(key, (Value::entry(self.get(&key)?), Value::entry(value)));
+            let old = Value::entry(self.get(&key)?);
+            self.block.insert(key, BlockEntry { old, now: Value::entry(value) });
         }
         Ok(())
     }
@@ -81,7 +88,7 @@ impl Entries for StateEntries {
         let stored = self.database.get_many(Family::State, keys.iter().map(|key| key.0.as_slice()))?;
         for (key, stored) in keys.into_iter().zip(stored) {
             let value = Value::entry(stored);
-            self.block.insert(*key, (value.clone(), value));
+            self.block.insert(*key, BlockEntry { old: value.clone(), now: value });
         }
         Ok(())
     }

@@ -61,9 +61,10 @@ impl Unsealed {
     pub(super) fn seal(&mut self, changes: &[Change]) -> &LtHash {
         self.lattice = self.lattice();
         self.waiting.clear();
+
         let repeats = changes.windows(2).filter(|pair| pair[0].key == pair[1].key).count();
-        self.timing =
-            if repeats * CHANGES_PER_REPEAT_MIN < changes.len() { Timing::WithBlock } else { Timing::AtCheckpoint };
+        let are_repeats_rare = repeats * CHANGES_PER_REPEAT_MIN < changes.len();
+        self.timing = if are_repeats_rare { Timing::WithBlock } else { Timing::AtCheckpoint };
         &self.lattice
     }
 }
