@@ -54,7 +54,8 @@ pub struct Pruner {
 impl Pruner {
     /// Starts the thread. It retries after every failure.
     pub fn start(retention: Retention, data_dir: PathBuf, failures: IntCounter) -> Result<Self, std::io::Error> {
-        let (database, measured) = (retention.database.clone(), retention.database.clone());
+        let database = retention.database.clone();
+        let measured = retention.database.clone();
         let mut pruning = Pruning::new(retention);
         let thread = Periodic::start("pruning", move || {
             pruning.advance(|| Usage::measure(&data_dir, &measured)).unwrap_or_else(|error| {
@@ -96,10 +97,12 @@ impl Bounds {
         let reader = LedgerReader::new(database.clone());
         let totals = reader.totals()?;
         let epoch_blocks = reader.parameters()?.epoch_blocks;
-        let epoch_limit = totals.next_cutoff.saturating_sub((EPOCHS_MIN + 1).saturating_mul(epoch_blocks));
+
+        let by_cutoff = totals.next_cutoff.saturating_sub((EPOCHS_MIN + 1).saturating_mul(epoch_blocks));
         // An epoch that cannot end for a long time still needs the snapshot before it.
-        let epoch_limit =
-            epoch_limit.min(blocks.epoch()?.0.saturating_sub(EPOCHS_MIN - 1).saturating_mul(epoch_blocks));
+        let by_epoch = blocks.epoch()?.0.saturating_sub(EPOCHS_MIN - 1).saturating_mul(epoch_blocks);
+        let epoch_limit = by_cutoff.min(by_epoch);
+
         let limit = totals.height.saturating_sub(BLOCKS_MIN).min(epoch_limit);
         Ok(Self { oldest: reader.oldest()?, executed: totals.height, epoch_limit, limit })
     }
@@ -117,11 +120,15 @@ impl Bounds {
 
 /// Removes at most [`BLOCKS_PER_STEP`] blocks below `target`, and returns an estimate of their size in bytes.
 fn prune(bounds: &Bounds, target: u64, database: &Database, blocks: &BlockStore) -> Result<u64, StorageError> {
-    let (before, oldest) = (bounds.oldest, target.min(bounds.limit).min(bounds.next_step()));
+    let before = bounds.oldest;
+    let oldest = target.min(bounds.limit).min(bounds.next_step());
     if oldest <= before {
         return Ok(0);
     }
-    let (reader, mut writes, mut bytes) = (LedgerReader::new(database.clone()), database.writes(), 0);
+
+    let reader = LedgerReader::new(database.clone());
+    let mut writes = database.writes();
+    let mut bytes = 0;
     // Start one block lower: a database that started from a snapshot also holds the block at its cut-off.
     for height in before.saturating_sub(1).max(1)..oldest {
         bytes += BLOCK_BYTES + TRANSACTION_BYTES * u64::from(reader.block_transactions(height)?.unwrap_or(0));
@@ -130,6 +137,7 @@ fn prune(bounds: &Bounds, target: u64, database: &Database, blocks: &BlockStore)
     prune_ledger(&mut writes, before, oldest)?;
     prune_events(&mut writes, before, oldest)?;
     writes.commit_unsynced()?;
+
     database.remove_unneeded_segments()?;
     forget_history(database, oldest, bounds.epoch_limit)?;
     Ok(bytes)

@@ -42,6 +42,10 @@ struct Branch {
     tag: [u8; 4],
 }
 
+fn lowest_height(branches: &[Branch]) -> Option<u64> {
+    branches.iter().map(|branch| branch.height).min()
+}
+
 impl Lineage {
     /// Takes the height and the document hash of each restart.
     pub fn new(genesis_hash: Digest, restarts: impl IntoIterator<Item = (u64, Digest)>) -> Self {
@@ -61,10 +65,9 @@ impl Lineage {
         hash_at: impl FnOnce(u64) -> Result<Digest, EventError>,
     ) -> Result<(), EventError> {
         let height = cursor.position.height;
-        let lowest = |branches: &[Branch]| branches.iter().map(|branch| branch.height).min();
         if let Some(Self(theirs)) = &cursor.lineage {
             let shared = self.0.iter().zip(theirs.iter()).take_while(|(ours, theirs)| ours == theirs).count();
-            match (lowest(&self.0[shared..]), lowest(&theirs[shared..])) {
+            match (lowest_height(&self.0[shared..]), lowest_height(&theirs[shared..])) {
                 (None, None) => {}
                 // The subscriber has the newer history, so it must neither undo events nor read this node's.
                 (None, Some(height)) => return Err(EventError::MissingRestart { height }),
@@ -76,11 +79,12 @@ impl Lineage {
                 }
             }
         }
+
         if let Some(block) = cursor.block
             && block != hash_at(height)?
         {
             // Any restart may have replaced the block, so only the blocks before all of them are certain.
-            let common_height = lowest(&self.0[1..]).filter(|restart| *restart < height).unwrap_or(0);
+            let common_height = lowest_height(&self.0[1..]).filter(|restart| *restart < height).unwrap_or(0);
             return Err(EventError::HistoryChanged { height, common_height });
         }
         Ok(())
@@ -89,9 +93,11 @@ impl Lineage {
 
 impl fmt::Display for Lineage {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().enumerate().try_for_each(|(index, Branch { height, tag })| {
-            write!(formatter, "{}{height}-{:08x}", if index == 0 { "" } else { "." }, u32::from_be_bytes(*tag))
-        })
+        for (index, Branch { height, tag }) in self.0.iter().enumerate() {
+            let separator = if index == 0 { "" } else { "." };
+            write!(formatter, "{separator}{height}-{:08x}", u32::from_be_bytes(*tag))?;
+        }
+        Ok(())
     }
 }
 
@@ -116,8 +122,13 @@ impl From<Position> for Cursor {
 impl fmt::Display for Cursor {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.position.fmt(formatter)?;
-        self.block.iter().try_for_each(|block| write!(formatter, ":{}", hex::encode(block.0)))?;
-        self.lineage.iter().try_for_each(|lineage| write!(formatter, ":{lineage}"))
+        if let Some(block) = &self.block {
+            write!(formatter, ":{}", hex::encode(block.0))?;
+        }
+        if let Some(lineage) = &self.lineage {
+            write!(formatter, ":{lineage}")?;
+        }
+        Ok(())
     }
 }
 
@@ -128,6 +139,7 @@ impl FromStr for Cursor {
         let mut fields = text.splitn(4, ':');
         let position = fields.by_ref().take(2).collect::<Vec<_>>().join(":").parse().map_err(|_| CursorError)?;
         let block = fields.next().map(<[u8; 32]>::from_hex).transpose().map_err(|_| CursorError)?;
-        Ok(Self { position, block: block.map(Digest), lineage: fields.next().map(str::parse).transpose()? })
+        let lineage = fields.next().map(str::parse).transpose()?;
+        Ok(Self { position, block: block.map(Digest), lineage })
     }
 }

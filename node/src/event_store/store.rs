@@ -119,10 +119,12 @@ pub struct EventLog {
 pub fn open(database: Database, blocks: Arc<dyn BlockReader>) -> Result<(EventWriter, EventLog), StorageError> {
     let ledger = LedgerReader::new(database.clone());
     let (sender, head) = watch::channel(ledger.totals()?.height);
-    let (reads, old_reads) = (Semaphore::new(READS_AT_ONCE_MAX), Semaphore::new(READS_AT_ONCE_MAX));
-    let (reads, old_reads) = (Arc::new(reads), Arc::new(old_reads));
+
+    let reads = Arc::new(Semaphore::new(READS_AT_ONCE_MAX));
+    let old_reads = Arc::new(Semaphore::new(READS_AT_ONCE_MAX));
     let background = Background::start("old-events", READS_AT_ONCE_MAX);
     let background = background.map_err(|error| StorageError::Failed(format!("cannot start a thread: {error}")))?;
+
     let lineage = Lineage::new(Digest::default(), []);
     let log = EventLog { database, ledger, blocks, head, reads, old_reads, background, lineage };
     Ok((EventWriter { head: sender }, log))
@@ -187,13 +189,15 @@ impl EventLog {
                 return Err(EventError::Future { height, executed });
             }
         }
+
         let record = stored_record(&self.database, height)?;
         let block = self.blocks.block(Height(height))?;
         let oldest = self.oldest()?;
         if height < oldest {
             return Err(EventError::Pruned { oldest });
         }
-        let (Some(record), Some(block)) = (record, block) else {
+
+        let Some((block, record)) = block.zip(record) else {
             return Err(StorageError::Corrupt(format!("the events of block {height} are missing")).into());
         };
         Ok((block, record))
@@ -282,12 +286,13 @@ impl EventLog {
         read: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> Result<T, EventError> {
         let is_old = height.saturating_add(NEW_BLOCKS) < *self.head.borrow();
-        let turns = if is_old { &self.old_reads } else { &self.reads };
-        let turn = Arc::clone(turns).acquire_owned().await.map_err(|_| EventError::Stopping)?;
+        let permits = if is_old { &self.old_reads } else { &self.reads };
+        let permit = Arc::clone(permits).acquire_owned().await.map_err(|_| EventError::Stopping)?;
+
         let log = self.clone();
         let job = move || {
             let result = read(&log);
-            drop(turn);
+            drop(permit);
             result
         };
         let result = if is_old { self.background.run(job).await } else { tokio::task::spawn_blocking(job).await.ok() };
@@ -342,6 +347,7 @@ impl EventLog {
         let Some(Position { height, index }) = from else {
             return Ok(Start { height: executed + 1, skip: 0 });
         };
+
         // The event after the given one may be the first event of the next block.
         let Some(skip) = index.checked_add(u32::from(after)) else {
             return Err(EventError::NoSuchIndex { height, index, count: 0 });
@@ -353,6 +359,7 @@ impl EventLog {
             // The genesis has no events, but 0:0 is accepted to mean "from the beginning".
             return self.start(Some(Position { height: 1, index }), false);
         }
+
         let mut block = self.block(height)?;
         while block.index() < skip {
             if self.part(&mut block)?.is_none() {

@@ -85,7 +85,9 @@ pub(super) trait Source: Send + 'static {
 impl<T: Send + 'static> Subscription<T> {
     pub(super) fn start(log: EventLog, source: impl Source<Part = T>, follow: bool) -> Self {
         let (sender, reads) = mpsc::channel(1);
-        let (first_height, cursor) = (source.height(), source.cursor());
+        let first_height = source.height();
+        let cursor = source.cursor();
+
         tokio::spawn(supervision::per_request(async move {
             if let Err(error) = serve(log, source, follow, &sender).await {
                 if let EventError::Storage(error) = &error {
@@ -180,13 +182,16 @@ impl<T: Send + 'static> Source for Events<T> {
                 self.block = Some(block);
             } else {
                 blocks += 1;
-                (self.height, self.skip) = (self.height + 1, 0);
+                self.height += 1;
+                self.skip = 0;
             }
         }
+
         let events: Vec<Event> = self.unsent.drain(..self.unsent.len().min(EVENTS_PER_PART)).collect();
         if self.unsent.capacity() > 2 * self.unsent.len() {
             self.unsent.shrink_to_fit();
         }
+
         self.cursor = match events.last() {
             Some(last) if !self.unsent.is_empty() => Some(log.lineage().cursor(last)),
             _ => self.scanned.clone(),
@@ -209,17 +214,19 @@ async fn serve<S: Source>(
         while !source.has_reached(head) {
             let room = tokio::time::timeout(STALL_TIME_MAX, sender.reserve()).await;
             let Ok(room) = room.map_err(|_| EventError::Slow(STALL_TIME_MAX.as_secs()))? else { return Ok(()) };
+
             let read = log.read(source.height(), move |log| {
                 let part = source.read(log, head);
                 (source, part)
             });
-            let read = tokio::select! {
+            let (advanced, part) = tokio::select! {
                 read = read => read?,
                 () = sender.closed() => return Ok(()),
             };
-            source = read.0;
-            room.send(Ok(Read { part: read.1?, cursor: source.cursor() }));
+            source = advanced;
+            room.send(Ok(Read { part: part?, cursor: source.cursor() }));
         }
+
         if !follow {
             return Ok(());
         }

@@ -23,7 +23,8 @@ pub(super) struct WholeBlocks {
 impl WholeBlocks {
     /// Starts at `from`, which may be the next block to be executed.
     pub(super) fn start(log: &EventLog, from: u64, parent: Option<Digest>) -> Result<Self, EventError> {
-        let (height, executed) = (from.max(1), log.head()?);
+        let height = from.max(1);
+        let executed = log.head()?;
         if height > executed.saturating_add(1) {
             return Err(EventError::Future { height, executed });
         }
@@ -31,6 +32,7 @@ impl WholeBlocks {
         if height < oldest {
             return Err(EventError::Pruned { oldest });
         }
+
         // If this node lacks the parent, the reader detects a mismatch from the next block.
         let known = if height <= executed { Some(log.stored(height)?.0.header.parent) } else { log.hash(executed)? };
         match (parent, known) {
@@ -48,7 +50,8 @@ impl Source for WholeBlocks {
     }
 
     fn read(&mut self, log: &EventLog, head: u64) -> Result<Option<Vec<v1::BlockPart>>, EventError> {
-        let (mut parts, mut bytes) = (Vec::new(), 0);
+        let mut parts = Vec::new();
+        let mut bytes = 0;
         let end = head.min(self.height.saturating_add(BLOCKS_PER_READ_MAX.into()));
         while self.height <= end && bytes < BYTES_PER_READ {
             let Some(batches) = &mut self.open else {
@@ -58,12 +61,14 @@ impl Source for WholeBlocks {
                 self.open = Some(block.header.batches.into());
                 continue;
             };
+
             if let Some(digest) = batches.pop_front() {
                 let batch = log.batch(self.height, digest)?;
                 bytes += batch.payload.len();
                 parts.push(batch_message(&batch));
             } else {
-                (self.height, self.open) = (self.height + 1, None);
+                self.height += 1;
+                self.open = None;
             }
         }
         Ok(Some(parts))

@@ -67,6 +67,7 @@ impl Reports {
     pub(super) fn summarize(&mut self, own: Retained, connected: &[Connected], now: Instant) -> Summary {
         self.0.retain(|_, (_, received)| now.saturating_duration_since(*received) < REPORT_LIFETIME);
         let report = |peer: &Connected| self.0.get(&peer.id).map(|(retained, _)| *retained);
+
         let archives = connected.iter().filter(|peer| peer.is_listed && !own.is_archive).filter_map(report);
         let archives = archives.filter(|archive| archive.is_archive);
         let archive = archives.max_by_key(|archive| (Reverse(archive.oldest), archive.newest)).unwrap_or_default();
@@ -76,12 +77,14 @@ impl Reports {
         let may_keep = |peer: &&Connected| report(peer).is_none_or(|peer| (peer.oldest..=peer.newest).contains(&next));
         let sources: Vec<PeerId> =
             connected.iter().filter(|_| is_pruned).filter(may_keep).map(|peer| peer.id).collect();
+        let is_next_block_lost = is_pruned && sources.is_empty();
+
         Summary {
             oldest_height: own.oldest.0,
             archived_height: if archive.oldest <= own.oldest { archive.newest.0 } else { 0 },
             fetched_height: archive.newest.0,
-            unavailable_height: (is_pruned && sources.is_empty()).then_some(next.0),
-            is_next_block_lost: is_pruned && sources.is_empty(),
+            unavailable_height: is_next_block_lost.then_some(next.0),
+            is_next_block_lost,
             sources,
         }
     }

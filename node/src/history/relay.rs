@@ -55,18 +55,30 @@ impl Requester {
         if previous.is_some_and(|previous| !previous.is_answered && now < previous.sent_at + REPEAT_INTERVAL) {
             return None;
         }
+
         let failed = previous.map(|previous| previous.source);
-        let source = match self.turn {
-            Some((source, end)) if now < end && Some(source) != failed && sources.contains(&source) => source,
-            ended => {
-                let next = sources.iter().find(|source| ended.is_none_or(|(last, _)| **source > last));
-                self.turn.insert((*next.or(sources.first())?, now + TURN)).0
-            }
-        };
+        let source = self.choose_source(sources, failed, now)?;
+
         if self.requests.len() == REQUESTS_MAX {
             self.requests.pop_front();
         }
         self.requests.push_back(Request { item, source, sent_at: now, is_answered: false });
+        Some(source)
+    }
+
+    /// Returns the current source, or starts the next one's turn if the current one has `failed` or its turn is over.
+    fn choose_source(&mut self, sources: &[PeerId], failed: Option<PeerId>, now: Instant) -> Option<PeerId> {
+        if let Some((source, end)) = self.turn
+            && now < end
+            && Some(source) != failed
+            && sources.contains(&source)
+        {
+            return Some(source);
+        }
+
+        let next = sources.iter().find(|source| self.turn.is_none_or(|(last, _)| **source > last));
+        let source = *next.or(sources.first())?;
+        self.turn = Some((source, now + TURN));
         Some(source)
     }
 
@@ -78,7 +90,8 @@ impl Requester {
     fn respond(&mut self, item: Item, source: PeerId) -> bool {
         let mut is_awaited = false;
         for request in self.unanswered(source).filter(|request| request.item == item) {
-            (request.is_answered, is_awaited) = (true, true);
+            request.is_answered = true;
+            is_awaited = true;
         }
         is_awaited
     }
@@ -100,11 +113,14 @@ impl HistoryRelay {
 
     /// Relays the requests and responses among a turn's inputs, and returns the inputs that the driver needs.
     pub fn filter(&mut self, inputs: Vec<Input>, disk: &impl Disk) -> Result<Vec<Input>, DiskError> {
-        let (now, mut remaining) = (Instant::now(), Vec::with_capacity(inputs.len()));
+        let now = Instant::now();
         self.requesters.retain(|_, Requester { requests, .. }| {
-            requests.drain(..requests.partition_point(|request| request.sent_at + REQUEST_LIFETIME <= now));
+            let expired = requests.partition_point(|request| request.sent_at + REQUEST_LIFETIME <= now);
+            requests.drain(..expired);
             !requests.is_empty()
         });
+
+        let mut remaining = Vec::with_capacity(inputs.len());
         for input in inputs {
             match &input {
                 Input::Message(from, message) if self.take(PeerId(*from), message, disk)? => {}
@@ -131,6 +147,7 @@ impl HistoryRelay {
             }
             _ => return Ok(false),
         };
+
         let routes = self.history.routes();
         let sources = routes.sources(from, range);
         let is_relayed = match item {
@@ -138,6 +155,7 @@ impl HistoryRelay {
             Item::Range(height) => height < routes.own.oldest || disk.finalized_block(height)?.is_none(),
             Item::Body(digest) => disk.batch(digest)?.is_none(),
         };
+
         let budget = self.network.relay_budget(from);
         if is_relayed
             && !budget.is_exhausted()
@@ -146,6 +164,7 @@ impl HistoryRelay {
             budget.charge_request(message.lookups());
             self.network.senders().request(source, message.encode());
         }
+
         // The driver may hold a body that is not on disk yet.
         Ok(is_relayed && range.is_some())
     }

@@ -23,12 +23,21 @@ pub(super) struct Routes {
 impl Routes {
     /// The peers that extend this node's history without a gap for `requester`, each with its oldest block.
     fn extensions(&self, requester: PeerId) -> impl Iterator<Item = (PeerId, Height)> {
-        let (is_archive, is_remote) = (self.archives.contains_key(&requester), self.remote.contains_key(&requester));
+        let is_archive = self.archives.contains_key(&requester);
+        let is_remote = self.remote.contains_key(&requester);
+
         let archives = self.archives.iter().filter(move |(_, kept)| is_remote && kept.is_archive);
         let remote =
             self.remote.iter().filter_map(move |(peer, kept)| Some((peer, kept.as_ref().filter(|_| is_archive)?)));
-        let extends = |kept: &Retained| kept.oldest < self.own.oldest && kept.newest.0 >= self.own.oldest.0 - 1;
-        archives.chain(remote).filter(move |(_, kept)| extends(kept)).map(|(peer, kept)| (*peer, kept.oldest))
+        archives
+            .chain(remote)
+            .filter(move |(_, kept)| self.is_extended_by(kept))
+            .map(|(peer, kept)| (*peer, kept.oldest))
+    }
+
+    /// True if a peer keeps older blocks than this node, without a gap between the two.
+    fn is_extended_by(&self, kept: &Retained) -> bool {
+        kept.oldest < self.own.oldest && kept.newest.0 >= self.own.oldest.0 - 1
     }
 
     /// The blocks that `requester` can get from this node. No node may prune on the word of a relay.

@@ -140,12 +140,14 @@ impl HistoryService {
         let history = History::default();
         let worker = Worker { setup, history: history.clone(), warning: Throttle::default() };
         worker.refresh()?;
+
         let (stop, stopped) = channel();
         let thread = supervision::permanent_thread("history", move || {
             while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 if let Err(error) = worker.refresh() {
                     let mut shared = worker.history.lock();
-                    (shared.summary.archived_height, shared.summary.fetched_height) = (0, 0);
+                    shared.summary.archived_height = 0;
+                    shared.summary.fetched_height = 0;
                     drop(shared);
                     worker.warn(&format!("cannot determine which blocks are archived: {error}"));
                 }
@@ -187,7 +189,8 @@ impl Worker {
     /// Summarizes the responses to the previous requests, and sends the next ones.
     fn refresh(&self) -> Result<(), StorageError> {
         let HistorySetup { configuration, configuration_file, network, status, .. } = &self.setup;
-        let (own, status) = (self.retained()?, status.current());
+        let own = self.retained()?;
+        let status = status.current();
         let archives = listed_peers(&configuration_file.with_file_name(ARCHIVES_FILE))?;
         let backups = self.note_backups(listed_peers(&configuration_file.with_file_name(BACKUPS_FILE))?);
         let connected = network.peers().into_iter().filter(|peer| peer.connected);
@@ -202,22 +205,27 @@ impl Worker {
         if let Some(height) = summary.unavailable_height {
             self.warn(&unavailable_block(height));
         }
+
         let may_be_validator = status.power > 0 || status.total_power == 0;
         let waits_for_archive = may_be_validator && !own.is_archive && !archives.is_empty();
         let is_in_sync = status.sync_state() == SyncState::InSync;
         if waits_for_archive && is_in_sync && summary.fetched_height < own.oldest.0 {
-            let (oldest, archives) = (own.oldest, archives.join(", "));
+            let oldest = own.oldest;
+            let archives = archives.join(", ");
             self.warn(&format!(
                 "pruning is suspended, because no archive is known to hold block {oldest}; repair or remove {archives}"
             ));
         }
+
         {
             let mut shared = self.history.lock();
             shared.routes = Arc::new(shared.reports.routes(own, &connected));
-            (shared.summary, shared.waits_for_archive) = (summary, waits_for_archive);
+            shared.summary = summary;
+            shared.waits_for_archive = waits_for_archive;
         }
 
-        let (senders, request) = (network.senders(), PeerMessage::FetchBoundaries(RETAINED_QUERY).encode());
+        let senders = network.senders();
+        let request = PeerMessage::FetchBoundaries(RETAINED_QUERY).encode();
         let is_routed = |peer: &Connected| peer.is_listed || (peer.is_remote && !archives.is_empty());
         for peer in connected.iter().filter(|peer| is_routed(peer) || backups.contains(&peer.id) || !is_in_sync) {
             senders.request(peer.id, request.clone());
@@ -244,7 +252,9 @@ impl Worker {
     fn retained(&self) -> Result<Retained, StorageError> {
         let HistorySetup { configuration, database, .. } = &self.setup;
         let reader = LedgerReader::new(database.clone());
-        let (oldest, newest) = (Height(reader.oldest()?.max(1)), Height(reader.totals()?.height));
+        let oldest = Height(reader.oldest()?.max(1));
+        let newest = Height(reader.totals()?.height);
+
         let is_archive = configuration.is_archive();
         if is_archive {
             // Peers delete the blocks that an archive reports, so those must survive a power failure.

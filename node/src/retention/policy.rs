@@ -73,7 +73,8 @@ impl Retention {
     pub fn with_downloads(self, snapshots: SnapshotStore) -> Self {
         let others = self.archived;
         let archived = move || {
-            let (others, leased) = (others(), snapshots.oldest_leased().unwrap_or(u64::MAX));
+            let others = others();
+            let leased = snapshots.oldest_leased().unwrap_or(u64::MAX);
             Archived { backed_up_height: others.backed_up_height.min(leased), ..others }
         };
         Self { archived: Arc::new(archived), ..self }
@@ -92,7 +93,8 @@ impl Retention {
     /// The bytes to prune in a new round, if the volume is short of space.
     fn round_bytes(&self, usage: Usage) -> Option<u64> {
         let total = usage.space.total_bytes;
-        let shortfall = usage.shortfall_bytes(total / if self.fits() { FIT_MARGIN_DIVISOR } else { MARGIN_DIVISOR });
+        let divisor = if self.fits() { FIT_MARGIN_DIVISOR } else { MARGIN_DIVISOR };
+        let shortfall = usage.shortfall_bytes(total / divisor);
         (shortfall > 0).then_some(shortfall + total / ROUND_DIVISOR)
     }
 
@@ -100,11 +102,14 @@ impl Retention {
     pub fn is_bounded(&self, usage: Usage) -> bool {
         // A new chain has no blocks that are old enough yet.
         let is_early = self.fits() && usage.headroom_bytes() > usage.space.total_bytes / 2;
-        let frees_quarter = |bounds: Bounds| {
-            let prunable = self.pressure_limit(&bounds).saturating_sub(bounds.oldest);
-            prunable > bounds.executed.saturating_sub(bounds.oldest) / 4
-        };
-        is_early || Bounds::read(&self.database, &self.blocks).is_ok_and(frees_quarter)
+        is_early || Bounds::read(&self.database, &self.blocks).is_ok_and(|bounds| self.can_free_quarter(&bounds))
+    }
+
+    /// True if pruning under disk pressure may remove more than a quarter of the retained blocks.
+    fn can_free_quarter(&self, bounds: &Bounds) -> bool {
+        let prunable = self.pressure_limit(bounds).saturating_sub(bounds.oldest);
+        let retained = bounds.executed.saturating_sub(bounds.oldest);
+        prunable > retained / 4
     }
 }
 
@@ -134,39 +139,47 @@ impl Pruning {
     ) -> Result<Duration, StorageError> {
         let Retention { configuration, database, blocks, .. } = &self.retention;
         let bounds = Bounds::read(database, blocks)?;
+
         let asked = if configuration.archive { 0 } else { bounds.target(configuration.blocks) };
         let Archived { prunable_height, backed_up_height, .. } = (self.retention.archived)();
         let mut asked = asked.min(prunable_height);
         if asked > backed_up_height && has_room_for_backup(measure()?) {
             asked = backed_up_height;
         }
+
         let allowed = self.retention.pressure_limit(&bounds);
         if configuration.archive && allowed == 0 {
             return Ok(INTERVAL);
         }
+
         // Restore the compaction filters' horizons after a restart, even if there is nothing new to prune.
         forget_history(database, bounds.oldest, bounds.epoch_limit)?;
+
         if self.round_bytes.is_none() {
             self.round_bytes = self.retention.round_bytes(measure()?);
         }
-        let target = if self.round_bytes.is_some_and(|left| left > 0) { asked.max(allowed) } else { asked };
+        let is_under_pressure = self.round_bytes.is_some_and(|left| left > 0);
+        let target = if is_under_pressure { asked.max(allowed) } else { asked };
         let pruned = prune(&bounds, target, database, blocks)?;
         self.unreclaimed_bytes = self.unreclaimed_bytes.saturating_add(pruned);
         self.round_bytes = self.round_bytes.map(|left| left.saturating_sub(pruned));
         if bounds.next_step() < target {
             return Ok(STEP_PAUSE);
         }
+
         let is_worthwhile = |usage: Usage| self.unreclaimed_bytes >= usage.space.total_bytes / RECLAIM_DIVISOR;
         let oldest = bounds.oldest.max(target);
         if self.round_bytes.is_none() || oldest == 0 || !is_worthwhile(measure()?) {
             self.round_bytes = None;
             return Ok(INTERVAL);
         }
+
         tracing::info!(oldest, "the volume is short of space; compacting what was pruned");
         forget_receipts(database, oldest, bounds.epoch_limit)?;
         database.remove_unneeded_segments()?;
         database.reclaim()?;
-        (self.round_bytes, self.unreclaimed_bytes) = (None, 0);
+        self.round_bytes = None;
+        self.unreclaimed_bytes = 0;
         Ok(STEP_PAUSE)
     }
 }

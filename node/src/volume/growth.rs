@@ -14,7 +14,14 @@ const COMPARED: usize = 4;
 
 /// The lowest usage in each recent period, for each period length.
 #[derive(Default)]
-pub(super) struct Growth([VecDeque<(u64, u64)>; PERIODS.len()]);
+pub(super) struct Growth([VecDeque<Low>; PERIODS.len()]);
+
+/// The lowest usage in one period.
+struct Low {
+    /// The number of the period since the start.
+    number: u64,
+    used_bytes: u64,
+}
 
 impl Growth {
     /// Records the usage at a time since the start.
@@ -22,8 +29,8 @@ impl Growth {
         for (lows, period) in self.0.iter_mut().zip(PERIODS) {
             let number = at.as_secs() / period.as_secs();
             match lows.back_mut() {
-                Some((last, low)) if *last == number => *low = used_bytes.min(*low),
-                _ => lows.push_back((number, used_bytes)),
+                Some(low) if low.number == number => low.used_bytes = used_bytes.min(low.used_bytes),
+                _ => lows.push_back(Low { number, used_bytes }),
             }
             // The last period is incomplete.
             if lows.len() > COMPARED + 1 {
@@ -34,16 +41,23 @@ impl Growth {
 
     /// The highest rate that any period length shows; 0 during the first two minutes.
     pub(super) fn bytes_per_second(&self) -> u64 {
-        let rate = |(lows, period): (&VecDeque<(u64, u64)>, Duration)| {
-            let increase = |((first, before), (last, after)): (&(u64, u64), &(u64, u64))| {
-                after.saturating_sub(*before) / ((last - first) * period.as_secs())
-            };
-            let mut rates: Vec<u64> = lows.iter().zip(lows.iter().skip(1)).take(COMPARED - 1).map(increase).collect();
-            rates.sort_unstable();
-            if lows.len() > COMPARED { rates[1] } else { 0 }
-        };
-        self.0.iter().zip(PERIODS).map(rate).max().unwrap_or(0)
+        self.0.iter().zip(PERIODS).map(|(lows, period)| median_rate(lows, period)).max().unwrap_or(0)
     }
+}
+
+/// The median increase between the complete periods, in bytes per second, or 0 if there are too few.
+fn median_rate(lows: &VecDeque<Low>, period: Duration) -> u64 {
+    if lows.len() <= COMPARED {
+        return 0;
+    }
+
+    let mut rates = Vec::new();
+    for (before, after) in lows.iter().zip(lows.iter().skip(1)).take(COMPARED - 1) {
+        let seconds = (after.number - before.number) * period.as_secs();
+        rates.push(after.used_bytes.saturating_sub(before.used_bytes) / seconds);
+    }
+    rates.sort_unstable();
+    rates[rates.len() / 2]
 }
 
 #[cfg(test)]

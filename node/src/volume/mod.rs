@@ -48,6 +48,18 @@ impl VolumeState {
     }
 }
 
+/// Logs that the free space has crossed the reserve.
+fn log_change(usage: Usage, is_low: bool) {
+    let free_bytes = usage.space.free_bytes;
+    let reserve_bytes = usage.reserve_bytes;
+    if is_low {
+        let message = "the volume is nearly full; rejecting submissions until it is expanded or pruned";
+        tracing::warn!(free_bytes, reserve_bytes, "{message}");
+    } else {
+        tracing::info!(free_bytes, reserve_bytes, "the volume has enough free space again");
+    }
+}
+
 /// The thread that measures the volume. Dropping this stops it.
 pub struct VolumeMonitor {
     state: watch::Receiver<VolumeState>,
@@ -62,23 +74,26 @@ impl VolumeMonitor {
         is_bounded: impl Fn(Usage) -> bool + Send + 'static,
     ) -> Result<Self, StorageError> {
         let (sender, state) = watch::channel(VolumeState::default());
-        let (started, mut growth) = (Instant::now(), Growth::default());
+        let started = Instant::now();
+        let mut growth = Growth::default();
         let mut measure = move || -> Result<(), StorageError> {
             let usage = Usage::measure(&data_dir, &database)?;
             let Usage { space, reserve_bytes } = usage;
-            growth.record(started.elapsed(), space.total_bytes.saturating_sub(space.free_bytes) + reserve_bytes);
+            let used_bytes = space.total_bytes.saturating_sub(space.free_bytes);
+            growth.record(started.elapsed(), used_bytes + reserve_bytes);
+
             let was_low = sender.borrow().is_low;
-            let (is_low, free_bytes) = (usage.is_low(was_low), space.free_bytes);
-            if is_low && !was_low {
-                let message = "the volume is nearly full; rejecting submissions until it is expanded or pruned";
-                tracing::warn!(free_bytes, reserve_bytes, "{message}");
-            } else if was_low && !is_low {
-                tracing::info!(free_bytes, reserve_bytes, "the volume has enough free space again");
+            let is_low = usage.is_low(was_low);
+            if is_low != was_low {
+                log_change(usage, is_low);
             }
-            let (growth_bytes_per_second, is_bounded) = (growth.bytes_per_second(), is_bounded(usage));
+
+            let growth_bytes_per_second = growth.bytes_per_second();
+            let is_bounded = is_bounded(usage);
             sender.send_replace(VolumeState { usage, is_low, growth_bytes_per_second, is_bounded });
             Ok(())
         };
+
         measure()?;
         let thread = Periodic::start("volume", move || {
             if let Err(error) = measure() {

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use bizra_proto::exit::{ExitReason, Termination};
+use rustix::io::Errno;
 
 use crate::snapshot::DatabaseFolders;
 use crate::storage::{Database, Footprint, Space, StorageError};
@@ -13,6 +14,9 @@ const VOTING_DIVISOR: u64 = 8;
 
 /// The limit of that share. A large file system may be shared, and is not short of space because little of it is free.
 const VOTING_BYTES_MAX: u64 = 2 << 30;
+
+/// The headroom at which a node accepts submissions again, as a share of the space reserved for voting.
+const RESUME_DIVISOR: u64 = 8;
 
 /// One measurement of a volume.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,7 +56,8 @@ impl Usage {
 
     /// True if the node must reject submissions. A node that already rejects them needs some headroom before it resumes.
     pub(super) fn is_low(self, was_low: bool) -> bool {
-        self.shortfall_bytes(if was_low { voting_bytes(self.space) / 8 } else { 0 }) > 0
+        let margin_bytes = if was_low { voting_bytes(self.space) / RESUME_DIVISOR } else { 0 };
+        self.shortfall_bytes(margin_bytes) > 0
     }
 }
 
@@ -79,18 +84,20 @@ pub fn require_working_space(space: Space) -> Result<(), Termination> {
 /// Reports a storage failure that a lack of space caused as `VolumeFull`. The error decides, because closing the
 /// database frees its temporary files before the volume can be measured.
 pub fn detect_full_volume(termination: Termination, data_dir: &Path) -> Termination {
-    // RocksDB's errors have no error number, but they quote the C library's text, as Rust's do.
-    let names = |errno: rustix::io::Errno| {
-        let text = std::io::Error::from(errno).to_string();
-        termination.message.contains(text.split(" (os error").next().unwrap_or(&text))
-    };
     let space = Space::of(data_dir).unwrap_or_default();
-    let is_full =
-        names(rustix::io::Errno::NOSPC) || names(rustix::io::Errno::DQUOT) || require_working_space(space).is_err();
+    let is_full = quotes(&termination.message, Errno::NOSPC)
+        || quotes(&termination.message, Errno::DQUOT)
+        || require_working_space(space).is_err();
     if termination.reason == ExitReason::StorageFailed && is_full {
         return volume_full(&termination.message, space);
     }
     termination
+}
+
+/// RocksDB's errors have no error number, but they quote the C library's text, as Rust's do.
+fn quotes(message: &str, errno: Errno) -> bool {
+    let text = std::io::Error::from(errno).to_string();
+    message.contains(text.split(" (os error").next().unwrap_or(&text))
 }
 
 fn volume_full(cause: &str, Space { total_bytes, free_bytes }: Space) -> Termination {
