@@ -16,7 +16,7 @@ use bizra_operator::plugin::{
     consortium,
     doctor::{Findings, Standard, doctor, exit_code},
     logs::{Line, Selection, logs},
-    order::{CommandError, fence, restart, unfence},
+    maintenance::{CommandError, fence, restart, unfence},
     recover::{self, SurveyOptions},
     report::{ReportError, report},
     restore, show,
@@ -307,6 +307,9 @@ impl Failure {
 /// The program name under which `kubectl` requests completions for `kubectl bizra`.
 const COMPLETER: &str = "kubectl_complete-bizra";
 
+/// The ANSI sequences that clear a terminal and move its cursor to the top.
+const CLEAR_SCREEN: &str = "\x1b[2J\x1b[H";
+
 #[tokio::main]
 async fn main() -> ExitCode {
     bizra_monitoring::record_commit!();
@@ -315,11 +318,13 @@ async fn main() -> ExitCode {
         print(&complete(&Cli::command(), &arguments.collect::<Vec<_>>(), names).await);
         return ExitCode::SUCCESS;
     }
+
     let cli = Cli::parse();
     if matches!(cli.command, Command::Man) {
         let written = clap_mangen::Man::new(Cli::command()).render(&mut std::io::stdout());
         return ExitCode::from(u8::from(written.is_err()));
     }
+
     Box::pin(cli.run()).await.unwrap_or_else(|failure| {
         eprintln!("error: {failure}");
         failure.code()
@@ -352,20 +357,22 @@ async fn names() -> Vec<String> {
 /// Prints the throughput of networks, once or repeatedly.
 async fn top(client: &Client, namespace: &str, network: Option<&str>, once: bool) -> Result<(), QueryError> {
     let sample = async || Ok::<_, QueryError>((ask(client, Some(namespace), network).await?, Instant::now()));
-    let (mut before, mut at) = sample().await?;
+    let (mut before, mut before_at) = sample().await?;
     loop {
-        let (now, then) = sample().await?;
+        let (now, now_at) = sample().await?;
         let texts = now.iter().filter_map(|health| {
             let earlier = before.iter().find(|earlier| earlier.network == health.network)?;
-            Some(pace(earlier, health, then - at))
+            Some(pace(earlier, health, now_at - before_at))
         });
         let text = texts.collect::<Vec<_>>().join("\n");
-        // Clear the screen between samples.
-        let clear = if !once && std::io::stdout().is_terminal() { "\x1b[2J\x1b[H" } else { "" };
+
+        let clear = if !once && std::io::stdout().is_terminal() { CLEAR_SCREEN } else { "" };
         if !print(&format!("{clear}{text}")) || once {
             return Ok(());
         }
-        (before, at) = (now, then);
+
+        before = now;
+        before_at = now_at;
     }
 }
 
@@ -397,6 +404,7 @@ impl Cli {
         let namespace = config.default_namespace.clone();
         let client = Client::try_from(config)?;
         let at = |networks: &NetworkSelection| (!networks.all_namespaces).then_some(namespace.as_str());
+
         match self.command {
             Command::Status(networks) => {
                 let statuses = ask(&client, at(&networks), networks.network.as_deref()).await?;

@@ -16,6 +16,7 @@ pub async fn complete(command: &Command, words: &[String], names: impl AsyncFnOn
         let help = argument.get_help().map(ToString::to_string);
         argument.get_long().map(|long| described(&format!("--{long}"), help))
     };
+
     let all: Vec<String> = match chosen {
         _ if prefix.starts_with('-') => {
             let own = chosen.into_iter().flat_map(Command::get_arguments);
@@ -30,6 +31,7 @@ pub async fn complete(command: &Command, words: &[String], names: impl AsyncFnOn
                 .collect()
         }
     };
+
     let mut lines: Vec<String> = all.into_iter().filter(|candidate| candidate.starts_with(prefix)).collect();
     lines.push(NO_FILES.to_owned());
     lines.join("\n") + "\n"

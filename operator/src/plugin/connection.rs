@@ -80,23 +80,32 @@ impl Connection {
             Config::from_custom_kubeconfig(kubeconfig, &options).await?
         };
         config.default_namespace = self.namespace.unwrap_or(config.default_namespace);
+
         let user = &mut config.auth_info;
         if let Some(token) = self.token {
-            (user.token, user.token_file, user.exec, user.auth_provider) = (Some(token.into()), None, None, None);
+            user.token = Some(token.into());
+            user.token_file = None;
+            user.exec = None;
+            user.auth_provider = None;
         }
         if self.client_certificate.is_some() {
-            (user.client_certificate, user.client_certificate_data) = (self.client_certificate, None);
+            user.client_certificate = self.client_certificate;
+            user.client_certificate_data = None;
         }
         if self.client_key.is_some() {
-            (user.client_key, user.client_key_data) = (self.client_key, None);
+            user.client_key = self.client_key;
+            user.client_key_data = None;
         }
+
         user.impersonate = self.as_user.or(user.impersonate.take());
         user.impersonate_uid = self.as_uid.or(user.impersonate_uid.take());
         if !self.as_group.is_empty() {
             user.impersonate_groups = Some(self.as_group);
         }
+
         if let Some(timeout) = self.request_timeout.filter(|timeout| !timeout.is_zero()) {
-            (config.connect_timeout, config.read_timeout) = (Some(timeout), Some(timeout));
+            config.connect_timeout = Some(timeout);
+            config.read_timeout = Some(timeout);
         }
         Ok(config)
     }
@@ -104,8 +113,8 @@ impl Connection {
     /// Applies the flags that describe the API server to all clusters, because only one of them is used.
     fn override_clusters(&self, kubeconfig: &mut Kubeconfig) {
         if self.server.is_some() && kubeconfig.current_context.is_none() {
-            let (name, context) =
-                (FROM_FLAGS.to_owned(), Context { cluster: FROM_FLAGS.to_owned(), ..Context::default() });
+            let name = FROM_FLAGS.to_owned();
+            let context = Context { cluster: FROM_FLAGS.to_owned(), ..Context::default() };
             kubeconfig.contexts.push(NamedContext {
                 name: name.clone(),
                 context: Some(context),
@@ -114,12 +123,14 @@ impl Connection {
             kubeconfig.clusters.push(NamedCluster { name: name.clone(), ..NamedCluster::default() });
             kubeconfig.current_context = Some(name);
         }
+
         for cluster in kubeconfig.clusters.iter_mut().map(|named| named.cluster.get_or_insert_default()) {
             cluster.server = self.server.clone().or(cluster.server.take());
             cluster.tls_server_name = self.tls_server_name.clone().or(cluster.tls_server_name.take());
             if self.certificate_authority.is_some() {
                 cluster.certificate_authority.clone_from(&self.certificate_authority);
-                (cluster.certificate_authority_data, cluster.insecure_skip_tls_verify) = (None, None);
+                cluster.certificate_authority_data = None;
+                cluster.insecure_skip_tls_verify = None;
             }
             cluster.insecure_skip_tls_verify = self.insecure_skip_tls_verify.or(cluster.insecure_skip_tls_verify);
         }

@@ -6,7 +6,7 @@ use bizra_proto::{ceremony::GenesisFile, parameters::Parameters, text};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Api, Client, ResourceExt as _, api::PostParams};
 
-use super::{order::CommandError, restore::is_missing};
+use super::{maintenance::CommandError, restore::is_missing};
 use crate::{
     api::{Network, condition},
     domain::conditions::find,
@@ -48,7 +48,8 @@ pub async fn export_member(client: &Client, network: (&str, &str)) -> Result<Str
 /// Checks that a genesis contains this member's contribution unchanged, or none of its validators. Returns true for a
 /// founder.
 fn check_contribution(network: &str, offered: &GenesisFile, joint: &GenesisFile) -> Result<bool, String> {
-    let (ours, theirs) = (&offered.genesis, &joint.genesis);
+    let ours = &offered.genesis;
+    let theirs = &joint.genesis;
     let listed = theirs.validators.iter().filter(|validator| {
         names::validator_ordinal(network, &validator.name).is_some()
             || ours.validators.iter().any(|own| own.public_key == validator.public_key)
@@ -57,6 +58,7 @@ fn check_contribution(network: &str, offered: &GenesisFile, joint: &GenesisFile)
     if listed.is_empty() {
         return Ok(false);
     }
+
     let parameters = Parameters { protocol_version: theirs.parameters.protocol_version, ..ours.parameters };
     if listed != ours.validators {
         Err(format!("its validators of {network} differ in key, owner, power or stake"))
@@ -87,13 +89,16 @@ pub async fn join(
 ) -> Result<String, CommandError> {
     let network = external(client, (namespace, name)).await?;
     let invalid = |why: &dyn std::fmt::Display| CommandError::Refused(format!("cannot use {}: {why}", path.display()));
+
     // The hash covers the exact bytes, so this file is not normalized.
     let file = std::fs::read_to_string(path).map_err(|error| invalid(&error))?;
     let joint = GenesisFile::parse(file.as_bytes()).map_err(|error| invalid(&error))?;
-    let (chain_id, hash) = (&network.spec.chain_id, genesis::hash(&file));
+    let chain_id = &network.spec.chain_id;
+    let hash = genesis::hash(&file);
     if joint.genesis.chain_id != *chain_id {
         return Err(invalid(&format!("it is for chain {}, but spec.chainId is {chain_id}", joint.genesis.chain_id)));
     }
+
     let map = genesis::of_file(name, namespace, chain_id, file);
     let is_new = is_missing(client, &map).await?;
     match &network.spec.genesis_hash {
@@ -104,15 +109,17 @@ pub async fn join(
             let mut offered = GenesisFile::parse(member_file(&network)?.as_bytes()).map_err(|error| invalid(&error))?;
             // A founder that chose no parameters also accepts the defaults of older founders.
             let legacy = offered.genesis.parameters.with_legacy_defaults();
-            if network.spec.genesis.parameters.is_none() && joint.genesis.parameters.epoch_blocks == legacy.epoch_blocks
-            {
+            let has_legacy_epochs = joint.genesis.parameters.epoch_blocks == legacy.epoch_blocks;
+            if network.spec.genesis.parameters.is_none() && has_legacy_epochs {
                 offered.genesis.parameters = legacy;
             }
+
             let remedy = "create the genesis again from `kubectl bizra export-member`; to rebuild a member, set spec.genesisHash";
             check_contribution(name, &offered, &joint).map_err(|why| invalid(&format!("{why}; {remedy}")))?;
         }
         _ => {}
     }
+
     if let Some((path, operator_namespace)) = seed {
         let secret =
             owners::secret((namespace, name), chain_id, operator_namespace, &read_seed(path, name, &joint)?.to_hex());

@@ -20,9 +20,9 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     Operator, QueryError,
-    ask::{describe_error, list, networks, nodes_of, operator},
     checklist::{self, Item, Outcome, Surroundings},
-    judge::policy_risk,
+    fetch::{describe_error, list, networks, nodes_of, operator},
+    health::policy_risk,
 };
 use crate::{
     api::{BizraNode, GROUP, Network, Reconciliation, ServiceBackends, Signing, condition, definitions},
@@ -100,6 +100,7 @@ pub async fn doctor(client: &Client, namespace: Option<&str>, name: Option<&str>
     let (classes, hosts, fields) =
         futures::join!(all::<StorageClass>(client), all::<Host>(client), unknown_fields(client, &ours));
     let fields = fields.map_err(|error| describe_error(&error, "read the OpenAPI schema"));
+
     let mut findings = Vec::new();
     for network in networks {
         let namespace = network.namespace().unwrap_or_default();
@@ -112,6 +113,7 @@ pub async fn doctor(client: &Client, namespace: Option<&str>, name: Option<&str>
         if let Ok(pods) = &mut pods {
             pods.retain(|pod| pod::label(&pod.metadata, labels::NETWORK) == network.metadata.name.as_deref());
         }
+
         let observed = Observed {
             nodes: nodes_of(&network, &nodes).cloned().collect(),
             pods,
@@ -152,6 +154,7 @@ pub fn examine(observed: &Observed) -> Findings {
         Operator::Absent(why) => mistakes.push(format!("no operator is active: {why}; install or repair it")),
         Operator::Unknown(why) => not_seen.push(format!("operator status: {why}")),
     }
+
     let mut record = |what: &str, found: Result<Vec<String>, String>| match found {
         Ok(found) => mistakes.extend(found),
         Err(why) => not_seen.push(format!("{what}: {why}")),
@@ -161,6 +164,7 @@ pub fn examine(observed: &Observed) -> Findings {
     record("volumes", observed.classes.as_deref().map_err(ToOwned::to_owned).map(|classes| volumes(observed, classes)));
     record("hosts", cordoned_hosts(observed));
     record("disruption budgets", second_budgets(observed));
+
     Findings {
         network: format!("{}/{}", observed.network.namespace().unwrap_or_default(), observed.network.name_any()),
         mistakes,
@@ -197,16 +201,19 @@ fn peering_risks(network: &Network) -> Vec<String> {
     else {
         return Vec::new();
     };
-    let [local, total] =
-        [&peering.local_power, &status.quorum.total_power].map(|power| power.parse::<u128>().unwrap_or(0));
-    let concentrated = (status.genesis_hash.is_some() && local > 0 && Thresholds::of(total).can_halt(local)).then(|| {
-        format!("this cluster has power {local} of {total}, so its loss would halt the chain; spread the power over at least four clusters")
-    });
-    let ready = find(&status.conditions, condition::PEERING_READY).filter(|ready| ready.status == "False");
-    concentrated
-        .into_iter()
-        .chain(ready.map(|ready| format!("peering is not ready ({}): {}", ready.reason, ready.message)))
-        .collect()
+
+    let local: u128 = peering.local_power.parse().unwrap_or(0);
+    let total: u128 = status.quorum.total_power.parse().unwrap_or(0);
+    let mut risks = Vec::new();
+    if status.genesis_hash.is_some() && local > 0 && Thresholds::of(total).can_halt(local) {
+        risks.push(format!(
+            "this cluster has power {local} of {total}, so its loss would halt the chain; spread the power over at least four clusters"
+        ));
+    }
+
+    let unready = find(&status.conditions, condition::PEERING_READY).filter(|ready| ready.status == "False");
+    risks.extend(unready.map(|ready| format!("peering is not ready ({}): {}", ready.reason, ready.message)));
+    risks
 }
 
 pub(super) fn is_full_node(node: &BizraNode) -> bool {
@@ -215,8 +222,10 @@ pub(super) fn is_full_node(node: &BizraNode) -> bool {
 
 /// Checks the specs of the network and its nodes.
 fn spec_findings(observed: &Observed) -> Vec<String> {
-    let (spec, mut found) = (&observed.network.spec, Vec::new());
+    let spec = &observed.network.spec;
     let status = observed.network.status.clone().unwrap_or_default();
+    let mut found = Vec::new();
+
     if spec.reconciliation == Reconciliation::Paused {
         found.push(
             "spec.reconciliation is Paused: nodes are not repaired, and certificates are not renewed; set it to Active"
@@ -228,6 +237,7 @@ fn spec_findings(observed: &Observed) -> Vec<String> {
     found.extend(backup_risks(&observed.network));
     found.extend(observed.nodes.iter().filter_map(|node| other_backup_risk(&observed.network, node)));
     found.extend(peering_risks(&observed.network));
+
     if let Some(revision) = &spec.allow_quorum_loss_for {
         found.push(format!(
             "spec.allowQuorumLossFor lets revision {revision} stop the chain; remove it once that is rolled out"
@@ -245,6 +255,7 @@ fn spec_findings(observed: &Observed) -> Vec<String> {
                 .to_owned(),
         );
     }
+
     if let Some(condition) =
         find(&status.conditions, condition::POWER_CONCENTRATED).filter(|found| found.status == "True")
     {
@@ -257,6 +268,7 @@ fn spec_findings(observed: &Observed) -> Vec<String> {
                 .to_owned(),
         );
     }
+
     for node in &observed.nodes {
         let name = node.name_any();
         if node.spec.reconciliation == Reconciliation::Paused {
@@ -268,19 +280,29 @@ fn spec_findings(observed: &Observed) -> Vec<String> {
             ));
         }
     }
+
+    if is_true(&status.conditions, condition::UP_TO_DATE) {
+        found.extend(moved_tag(observed));
+    }
+    found
+}
+
+/// Checks that the validators run one version. The caller has established that they have the same image.
+fn moved_tag(observed: &Observed) -> Option<String> {
     let versions: BTreeSet<&str> = observed
         .nodes
         .iter()
         .filter(|node| !is_full_node(node))
         .filter_map(|node| node.status.as_ref()?.version.as_deref())
         .collect();
-    if versions.len() > 1 && is_true(&status.conditions, condition::UP_TO_DATE) {
-        let versions = versions.into_iter().collect::<Vec<_>>().join(", ");
-        found.push(format!(
-            "validators with the same image run different versions ({versions}): the tag was moved; pin the image by digest"
-        ));
+    if versions.len() <= 1 {
+        return None;
     }
-    found
+
+    let versions = versions.into_iter().collect::<Vec<_>>().join(", ");
+    Some(format!(
+        "validators with the same image run different versions ({versions}): the tag was moved; pin the image by digest"
+    ))
 }
 
 /// Checks that some node will keep the blocks that the others prune.
@@ -352,7 +374,9 @@ fn volumes(observed: &Observed, classes: &[StorageClass]) -> Vec<String> {
 
 /// Finds cordoned hosts, on which the pod of a node could not be recreated.
 fn cordoned_hosts(observed: &Observed) -> Result<Vec<String>, String> {
-    let (pods, hosts) = (observed.pods.as_ref().map_err(Clone::clone)?, observed.hosts.as_ref().map_err(Clone::clone)?);
+    let pods = observed.pods.as_ref().map_err(Clone::clone)?;
+    let hosts = observed.hosts.as_ref().map_err(Clone::clone)?;
+
     let is_cordoned = |host: &&Host| host.spec.as_ref().is_some_and(|spec| spec.unschedulable == Some(true));
     let finding = |host: &Host| {
         let name = host.name_any();
@@ -370,8 +394,9 @@ fn cordoned_hosts(observed: &Observed) -> Result<Vec<String>, String> {
 /// Finds pods that a second disruption budget covers. Kubernetes does not evict such pods, which blocks drains and
 /// rolling updates.
 fn second_budgets(observed: &Observed) -> Result<Vec<String>, String> {
-    let (pods, budgets) =
-        (observed.pods.as_ref().map_err(Clone::clone)?, observed.budgets.as_ref().map_err(Clone::clone)?);
+    let pods = observed.pods.as_ref().map_err(Clone::clone)?;
+    let budgets = observed.budgets.as_ref().map_err(Clone::clone)?;
+
     let is_ours = |budget: &PodDisruptionBudget| {
         budget.metadata.owner_references.iter().flatten().any(|owner| owner.api_version.starts_with(GROUP))
     };
@@ -379,6 +404,7 @@ fn second_budgets(observed: &Observed) -> Result<Vec<String>, String> {
         let selector = budget.spec.as_ref().and_then(|spec| spec.selector.as_ref());
         selector.is_some_and(|selector| selects(selector, pod.labels()))
     };
+
     let foreign = budgets.iter().filter(|budget| !is_ours(budget));
     let found = foreign.filter(|budget| pods.iter().any(|pod| covers(budget, pod)));
     Ok(found
@@ -428,10 +454,12 @@ impl Findings {
             1 => "1 finding".to_owned(),
             count => format!("{count} findings"),
         };
+
         let mut lines = vec![format!("{}: {head}", self.network)];
         lines.extend(self.mistakes.iter().map(|mistake| format!("! {mistake}")));
         lines.extend(self.not_seen.iter().map(|what| format!("? not checked: {what}")));
-        let (met, total) = (self.count(Outcome::Met), self.checklist.len());
+        let met = self.count(Outcome::Met);
+        let total = self.checklist.len();
         lines.push(format!("Production checklist (docs/production.md): {met} of {total} items met"));
         lines.extend(self.checklist.iter().filter_map(Item::show));
         lines.join("\n") + "\n"

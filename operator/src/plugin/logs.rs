@@ -15,7 +15,7 @@ use serde_json::{Map, Value};
 use super::{
     QueryError,
     arguments::{Kind, Reference},
-    order::CommandError,
+    maintenance::CommandError,
 };
 use crate::resources::labels;
 
@@ -59,16 +59,12 @@ pub async fn logs(
     mut warn: impl FnMut(String),
 ) -> Result<(), CommandError> {
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
-    let (name, mut names) = (&target.name, Vec::new());
-    for (kind, label) in [(Kind::Network, labels::NETWORK), (Kind::Node, labels::NODE)] {
-        if names.is_empty() && target.may_be(kind) {
-            let selected = pods.list(&ListParams::default().labels(&format!("{label}={name}"))).await?;
-            names.extend(selected.iter().map(ResourceExt::name_any));
-        }
-    }
+    let names = pod_names(&pods, target).await?;
     if names.is_empty() {
+        let name = &target.name;
         return Err(QueryError::None(format!("or node named {name} with pods in namespace {namespace}")).into());
     }
+
     let Selection { since_seconds, since_time, tail_lines, follow, previous } = selection;
     let wanted = LogParams {
         container: Some(CONTAINER.to_owned()),
@@ -93,7 +89,9 @@ pub async fn logs(
         });
         Ok(Some(lines.boxed()))
     });
-    let (mut streams, mut failure) = (Vec::<BoxStream<'_, _>>::new(), None);
+
+    let mut streams = Vec::<BoxStream<'_, _>>::new();
+    let mut failure = None;
     for outcome in join_all(opened).await {
         match outcome {
             Ok(stream) => streams.extend(stream),
@@ -107,6 +105,7 @@ pub async fn logs(
     if let Some(error) = failure.filter(|_| streams.is_empty()) {
         return Err(error);
     }
+
     let mut lines = select_all(streams);
     if follow {
         while let Some(line) = lines.try_next().await? {
@@ -116,10 +115,23 @@ pub async fn logs(
         }
         return Ok(());
     }
+
     let mut lines: Vec<Line> = lines.try_collect().await?;
     lines.sort_by_key(|line| line.at);
     let _ = lines.iter().all(take);
     Ok(())
+}
+
+/// The pods of the network with this name, or else the pod of the node.
+async fn pod_names(pods: &Api<Pod>, target: &Reference) -> Result<Vec<String>, kube::Error> {
+    let mut names = Vec::new();
+    for (kind, label) in [(Kind::Network, labels::NETWORK), (Kind::Node, labels::NODE)] {
+        if names.is_empty() && target.may_be(kind) {
+            let selected = pods.list(&ListParams::default().labels(&format!("{label}={}", target.name))).await?;
+            names.extend(selected.iter().map(ResourceExt::name_any));
+        }
+    }
+    Ok(names)
 }
 
 /// Parses a line that starts with the kubelet's timestamp.
@@ -139,8 +151,11 @@ impl Line {
             Some(Value::String(text)) => text,
             _ => String::new(),
         };
-        let (level, message) = (take_field("level"), take_field("message"));
-        let (_, _) = (take_field("timestamp"), take_field("target"));
+        let level = take_field("level");
+        let message = take_field("message");
+        fields.remove("timestamp");
+        fields.remove("target");
+
         let plain = |value: &Value| value.as_str().map_or_else(|| value.to_string(), ToOwned::to_owned);
         let rest: Vec<String> = fields.iter().map(|(name, value)| format!("{name}={}", plain(value))).collect();
         format!("{time} {} {level:>5} {message} {}", self.node, rest.join(" ")).trim_end().to_owned()

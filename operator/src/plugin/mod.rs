@@ -2,18 +2,18 @@
 //! the nodes report, and use the operator's status only if the nodes cannot be queried.
 
 pub mod arguments;
-mod ask;
 pub mod checklist;
 pub mod complete;
 pub mod connection;
 pub mod consortium;
 pub mod doctor;
-mod figures;
+mod fetch;
 mod folder;
-mod judge;
+mod health;
 pub mod logs;
+pub mod maintenance;
 mod members;
-pub mod order;
+mod node_metrics;
 pub mod recover;
 pub mod report;
 pub mod restore;
@@ -21,8 +21,8 @@ mod show;
 pub mod top;
 pub mod wait;
 
-pub use ask::{QueryError, ask, names};
-pub use figures::NodeMetrics;
-pub use judge::{NetworkHealth, Node, NodeSample, Operator, Power, Verdict, evaluate};
+pub use fetch::{QueryError, ask, names};
+pub use health::{NetworkHealth, Node, NodeSample, Operator, Power, Verdict, evaluate};
 pub use members::MemberMetrics;
+pub use node_metrics::NodeMetrics;
 pub use show::show;

@@ -19,9 +19,9 @@ use serde::Deserialize;
 
 use self::reader::{Reader, SurveyOutput};
 use super::{
-    ask::{networks, nodes_of},
+    fetch::{networks, nodes_of},
     folder::OutputDir,
-    order::CommandError,
+    maintenance::CommandError,
     wait::until,
 };
 use crate::{
@@ -136,12 +136,14 @@ pub async fn survey(
             folder.display()
         )));
     }
+
     let nodes = all_nodes(client, network, options.timeout).await?;
     let maps = Api::<ConfigMap>::namespaced(client.clone(), namespace);
     let map = maps.get(&names::genesis(&network.name_any())).await?;
     let nodes = try_join_all(nodes_of(network, &nodes).map(|node| as_applied(client, network, node.clone()))).await?;
     let nodes: Vec<&BizraNode> = nodes.iter().collect();
     let image = &settled_image(nodes.iter().copied()).unwrap_or_default();
+
     if nodes.iter().any(|node| node.spec.template.backup.is_some()) {
         check_no_unlisted_restart(&maps, network).await?;
     } else if options.recovery != Recovery::default() {
@@ -149,6 +151,7 @@ pub async fn survey(
             "--from and --until need a backup; set spec.backup, or omit them".to_owned(),
         ));
     }
+
     let readers: Vec<_> = nodes.iter().map(|node| Reader { client, network, node, image, options }).collect();
     let outputs = reader::read_all(&readers).await?;
     let surveyed = summarize(&nodes, &outputs);
@@ -159,7 +162,8 @@ pub async fn survey(
     }
 
     // The directory is created last, so that an interrupted command can be repeated.
-    let (path, folder) = (folder, OutputDir::create(folder)?);
+    let path = folder;
+    let folder = OutputDir::create(path)?;
     folder.write(genesis::FILE, &map.data.unwrap_or_default().remove(genesis::FILE).unwrap_or_default())?;
     for ((node, output), Surveyed { name, validator, .. }) in nodes.iter().zip(&outputs).zip(&surveyed) {
         if let Some(key) = output.key.as_ref().filter(|_| serves(node, &nodes)) {
@@ -169,6 +173,7 @@ pub async fn survey(
             folder.write(&format!("{name}.report.json"), report)?;
         }
     }
+
     // A draft from one member's nodes would remove all other members from the chain.
     let (text, next_steps) = if network.spec.peering.is_some() {
         (results(&surveyed), format!("\nSend {} {MEMBER_STEPS}", path.display()))
@@ -180,9 +185,10 @@ pub async fn survey(
 
 /// Lists the nodes of the namespace, once the operator has created those of a Network that was just applied.
 async fn all_nodes(client: &Client, network: &Network, timeout: Duration) -> Result<Vec<BizraNode>, CommandError> {
-    let (name, mut nodes) = (network.name_any(), Vec::new());
+    let name = network.name_any();
+    let mut nodes = Vec::new();
     let timeout_message = |why: &str| format!("the operator has not created {why}; see kubectl describe bnet {name}");
-    until((Instant::now(), timeout), timeout_message, async || {
+    until(Instant::now(), timeout, timeout_message, async || {
         nodes = networks(client, network.namespace().as_deref(), Some(&name)).await?.1;
         let has_backup = nodes_of(network, &nodes).any(|node| node.spec.template.backup.is_some());
         Ok(match nodes_of(network, &nodes).next() {
@@ -209,12 +215,14 @@ async fn as_applied(client: &Client, network: &Network, mut node: BizraNode) -> 
         None => role::is_of_network(&node, Some(network)).then(|| NodeTemplate { backup: None, ..of_network.clone() }),
     };
     let Some(applied) = applied else { return Ok(node) };
+
     let template = &mut node.spec.template;
     template.backup = applied.backup;
     // A node that has run keeps the image that wrote its database.
     if node.status.as_ref().is_none_or(|status| status.version.is_none()) {
         template.image = complete_image(&applied.image, &complete_image(&of_network.image, &template.image));
-        (template.resources, template.image_pull_secrets) = (applied.resources, applied.image_pull_secrets);
+        template.resources = applied.resources;
+        template.image_pull_secrets = applied.image_pull_secrets;
     }
     Ok(node)
 }
@@ -237,10 +245,13 @@ async fn check_no_unlisted_restart(maps: &Api<ConfigMap>, network: &Network) -> 
 
 /// The commands that follow the draft.
 fn next_steps(network: &Network, folder: &Path) -> String {
-    let (name, namespace, folder) = (network.name_any(), network.namespace().unwrap_or_default(), folder.display());
+    let name = network.name_any();
+    let namespace = network.namespace().unwrap_or_default();
+    let folder = folder.display();
     let map = next_restart(network);
     let restarts = [&network.spec.restarts[..], std::slice::from_ref(&map)].concat();
     let patch = serde_json::json!({"spec": {"restarts": restarts, "activity": "Running"}});
+
     format!(
         "\nThe draft prints the document's hash. Once the owners agree, sign it with --key or --seed, and start the chain:\n\n\
          bizra-node recover sign --document {folder}/restart.json --genesis {folder}/genesis.json --seed FILE --hash HASH\n\
@@ -268,6 +279,7 @@ fn summarize(nodes: &[&BizraNode], outputs: &[SurveyOutput]) -> Vec<Surveyed> {
     };
     let reports: Vec<Result<Report, String>> = outputs.iter().map(parse).collect();
     let best = reports.iter().flatten().max_by_key(|report| report.height);
+
     let summary = |((node, output), report): ((&&BizraNode, &SurveyOutput), &Result<Report, String>)| {
         let validator = validator_name(node);
         let member = best.and_then(|best| best.validators.iter().find(|member| member.name == validator));
@@ -288,13 +300,12 @@ fn summarize(nodes: &[&BizraNode], outputs: &[SurveyOutput]) -> Vec<Surveyed> {
 
 /// True if the chain resumes from a copy, because less than a third of the power has survived.
 fn is_restore(surveyed: &[Surveyed]) -> bool {
-    let power = |is_counted: &dyn Fn(&&Surveyed) -> bool| -> u128 {
-        surveyed.iter().filter(is_counted).map(|node| u128::from(node.power)).sum()
-    };
     let has_copy = |node: &Surveyed| node.is_restored || (node.power == 0 && node.height.is_ok());
+    let survivors = surveyed.iter().filter(|node| node.height.is_ok() && !node.is_restored);
+    let surviving_power: u128 = survivors.map(|node| u128::from(node.power)).sum();
+    let total_power: u128 = surveyed.iter().map(|node| u128::from(node.power)).sum();
 
-    surveyed.iter().any(has_copy)
-        && !Thresholds::of(power(&|_| true)).can_halt(power(&|node| node.height.is_ok() && !node.is_restored))
+    surveyed.iter().any(has_copy) && !Thresholds::of(total_power).can_halt(surviving_power)
 }
 
 /// True if a backup that was not restored may be ahead of all reports.
@@ -323,6 +334,7 @@ fn show(folder: &Path, surveyed: &[Surveyed]) -> String {
     let is_restore = is_restore(surveyed);
     let flag = is_restore.then(|| "--may-lose-finality".to_owned());
     let command: Vec<String> = [draft].into_iter().chain(flag).chain(validators).chain(reports).collect();
+
     let height = surveyed.iter().filter_map(|node| node.height.as_ref().ok()).max().filter(|_| is_restore);
     let warning = height.map(|height| format!("The chain will resume after height {height}. {RESTORE_WARNING}"));
     let warning = warning.unwrap_or_default() + if may_lack_blocks(surveyed) { FAILED_RESTORE_WARNING } else { "" };

@@ -14,8 +14,8 @@ use super::{
     QueryError,
     arguments::Reference,
     ask,
-    ask::{describe_error, fetch_metrics},
     doctor::doctor,
+    fetch::{describe_error, fetch_metrics},
     folder::{OutputDir, OutputDirError},
     logs::{Line, Selection, logs},
 };
@@ -62,11 +62,13 @@ pub async fn report(
     let folder = OutputDir::create(folder)?;
     let pretty = |value: &Value| serde_json::to_string_pretty(value).unwrap_or_default() + "\n";
     folder.write("status.json", &pretty(&json!(statuses)))?;
+
     let mut not_read = Vec::new();
     match doctor(client, Some(namespace), Some(network)).await {
         Ok(findings) => folder.write("doctor.json", &pretty(&json!(findings)))?,
         Err(error) => not_read.push(format!("doctor: {error}")),
     }
+
     for (group, version, kind, plural) in KINDS {
         let resource = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(group, version, kind), plural);
         let objects = Api::<DynamicObject>::namespaced_with(client.clone(), namespace, &resource);
@@ -79,6 +81,7 @@ pub async fn report(
             Err(error) => not_read.push(format!("{plural}: {}", describe_error(&error, &format!("list {plural}")))),
         }
     }
+
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
     for node in statuses.iter().flat_map(|health| &health.nodes) {
         match fetch_metrics(&pods, &node.name).await {
@@ -86,8 +89,10 @@ pub async fn report(
             Err(why) => not_read.push(format!("metrics of {}: {why}", node.name)),
         }
     }
+
     if with_logs {
-        let (mut text, selection) = (String::new(), Selection { tail_lines: Some(LOG_LINES), ..Selection::default() });
+        let mut text = String::new();
+        let selection = Selection { tail_lines: Some(LOG_LINES), ..Selection::default() };
         let target = Reference::network(network);
         let take = |line: &Line| {
             text += &(line.json() + "\n");
@@ -99,6 +104,7 @@ pub async fn report(
         }
         folder.write("logs.json", &text)?;
     }
+
     if !not_read.is_empty() {
         folder.write("not-read.txt", &(not_read.join("\n") + "\n"))?;
     }

@@ -9,7 +9,7 @@ use kube::{Api, Client, Resource, ResourceExt as _, api::PostParams};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-use super::order::CommandError;
+use super::maintenance::CommandError;
 use crate::{
     ledger::{OwnerSeed, SEED},
     resources::{genesis, labels, names, owners},
@@ -36,8 +36,10 @@ pub(super) async fn is_missing<K>(client: &Client, wanted: &K) -> Result<bool, C
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned,
 {
-    let (namespace, name) = (wanted.namespace().unwrap_or_default(), wanted.name_any());
+    let namespace = wanted.namespace().unwrap_or_default();
+    let name = wanted.name_any();
     let Some(live) = Api::<K>::namespaced(client.clone(), &namespace).get_opt(&name).await? else { return Ok(true) };
+
     let data =
         |object: &K| serde_json::to_value(object).ok().as_mut().and_then(|all| all.get_mut("data")).map(Value::take);
     if data(&live) == data(wanted) {
@@ -58,15 +60,34 @@ pub(super) fn owns_validators(seed: &OwnerSeed, network: &str, genesis: &Genesis
 
 /// Reads the seed, and checks that it belongs to this genesis.
 fn read_seed(bundle: &Path, network: &str, genesis: &Genesis) -> Result<Option<OwnerSeed>, CommandError> {
-    let (path, encrypted) = (bundle.join(SEED), bundle.join("owners.age"));
+    let path = bundle.join(SEED);
+    let encrypted = bundle.join("owners.age");
     let Some(text) = read(&path)?.map(zeroize::Zeroizing::new) else {
-        let (path, file) = (path.display(), encrypted.display());
+        let path = path.display();
+        let file = encrypted.display();
         let decrypt = format!("{path} is missing; run: age --decrypt --identity KEY --output {path} {file}");
         return if encrypted.exists() { Err(CommandError::Refused(decrypt)) } else { Ok(None) };
     };
+
     let owns_all = |seed: &OwnerSeed| owns_validators(seed, network, genesis);
     let wrong = || CommandError::Refused(format!("{} is not the seed of the owners in this genesis", path.display()));
     OwnerSeed::parse(text.trim()).filter(owns_all).map(Some).ok_or_else(wrong)
+}
+
+/// One `ConfigMap` for each of the bundle's restart documents, which are numbered from 1.
+fn restart_maps(bundle: &Path, namespace: &str, network: &str) -> Result<Vec<ConfigMap>, CommandError> {
+    let mut maps = Vec::new();
+    while let Some(document) = read(&bundle.join(format!("restart-{}.json", maps.len() + 1)))? {
+        let metadata = ObjectMeta {
+            name: Some(format!("{network}-restart-{}", maps.len() + 1)),
+            namespace: Some(namespace.to_owned()),
+            annotations: Some([labels::retained()].into()),
+            ..ObjectMeta::default()
+        };
+        let data = Some([("restart.json".to_owned(), document)].into());
+        maps.push(ConfigMap { metadata, data, ..ConfigMap::default() });
+    }
+    Ok(maps)
 }
 
 /// Creates the objects that do not exist yet. If any exists with other content, it creates none.
@@ -83,30 +104,19 @@ pub async fn import(
     // The hash covers the exact bytes, so this file is not normalized.
     let file = std::fs::read_to_string(&path).map_err(|error| invalid(&error))?;
     let parsed = Genesis::parse(file.as_bytes()).map_err(|error| invalid(&error))?;
+
     let first = parsed.validators.first().map(|validator| validator.name.as_str()).unwrap_or_default();
     if parsed.validators.iter().all(|validator| validator.name != names::validator(network, 0)) {
         return Err(CommandError::Refused(format!(
             "the genesis names validator {first}, so it is not that of Network {network}; a Network must keep its name"
         )));
     }
+
     let seed = read_seed(bundle, network, &parsed)?;
     let secret =
         seed.map(|seed| owners::secret((namespace, network), &parsed.chain_id, operator_namespace, &seed.to_hex()));
     let genesis_hash = genesis::hash(&file);
-    let mut maps = Vec::new();
-    while let Some(document) = read(&bundle.join(format!("restart-{}.json", maps.len() + 1)))? {
-        let metadata = ObjectMeta {
-            name: Some(format!("{network}-restart-{}", maps.len() + 1)),
-            namespace: Some(namespace.to_owned()),
-            annotations: Some([labels::retained()].into()),
-            ..ObjectMeta::default()
-        };
-        maps.push(ConfigMap {
-            metadata,
-            data: Some([("restart.json".to_owned(), document)].into()),
-            ..ConfigMap::default()
-        });
-    }
+    let mut maps = restart_maps(bundle, namespace, network)?;
     let restarts = maps.iter().map(ConfigMap::name_any).collect();
     // The genesis is last, because the operator starts the nodes as soon as it exists.
     maps.push(genesis::of_file(network, namespace, &parsed.chain_id, file));

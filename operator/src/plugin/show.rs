@@ -2,11 +2,14 @@
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::{NetworkHealth, NodeMetrics, NodeSample, Power, Verdict};
+use super::{MemberMetrics, NetworkHealth, NodeMetrics, NodeSample, Power, Verdict};
 use crate::api::RemoteNodeStatus;
 
 const HEAD: [&str; 8] = ["NODE", "POWER", "READY", "HEIGHT", "BEHIND", "SIGNING", "VOLUME", "CERTIFICATE"];
 const MEMBER_HEAD: [&str; 8] = ["OTHER CLUSTERS", "POWER", "STATE", "CLOCK", "SERVED", "STORED", "OWNER", "CAUSE"];
+
+const MEBIBYTE: i64 = 1 << 20;
+const SECONDS_PER_DAY: i64 = 86_400;
 
 /// Placeholder for an unknown value.
 const UNKNOWN: &str = "?";
@@ -34,16 +37,20 @@ pub fn show(health: &NetworkHealth, now: Timestamp) -> String {
         return text;
     }
     let view = health.member_metrics();
-    let row = |one: &RemoteNodeStatus| {
-        let clock =
-            or_unknown(view.and_then(|view| Some(format!("{:+} s", view.clock_offset_seconds.get(&one.owner)?))));
-        let [served, stored] = [view.map(|view| &view.served_bytes), view.map(|view| &view.stored_bytes)]
-            .map(|bytes| or_unknown(bytes.map(|bytes| format!("{} MiB", bytes.get(&one.owner).unwrap_or(&0) >> 20))));
-        [&one.name, &one.power, &one.state, &clock, &served, &stored, &one.owner, &one.message]
-            .map(String::clone)
-            .into()
-    };
-    text + "\n" + &align(&MEMBER_HEAD, members.iter().map(row))
+    text + "\n" + &align(&MEMBER_HEAD, members.iter().map(|member| member_row(member, view)))
+}
+
+/// The row of a node in another cluster.
+fn member_row(member: &RemoteNodeStatus, view: Option<&MemberMetrics>) -> Vec<String> {
+    let RemoteNodeStatus { name, owner, power, state, message } = member;
+    let offset = view.and_then(|view| view.clock_offset_seconds.get(owner));
+    let clock = or_unknown(offset.map(|seconds| format!("{seconds:+} s")));
+
+    let mebibytes = |bytes: Option<&i64>| format!("{} MiB", bytes.unwrap_or(&0).div_euclid(MEBIBYTE));
+    let served = or_unknown(view.map(|view| mebibytes(view.served_bytes.get(owner))));
+    let stored = or_unknown(view.map(|view| mebibytes(view.stored_bytes.get(owner))));
+
+    vec![name.clone(), power.clone(), state.clone(), clock, served, stored, owner.clone(), message.clone()]
 }
 
 pub(super) fn or_unknown(value: Option<String>) -> String {
@@ -74,7 +81,7 @@ fn align(head: &[&str], body: impl Iterator<Item = Vec<String>>) -> String {
 
 /// The cells that follow a node's name.
 fn metric_cells(sample: &NodeMetrics, now: Timestamp) -> [String; 7] {
-    let days = |end: i64| format!("{} d", (end - now.as_second()).max(0) / 86_400);
+    let days = |end: i64| format!("{} d", (end - now.as_second()).max(0) / SECONDS_PER_DAY);
     [
         or_unknown(sample.power.map(|power| power.to_string())),
         if sample.ready { "yes" } else { "no" }.to_owned(),

@@ -7,7 +7,7 @@ use std::{
 
 use kube::{Api, Client};
 
-use super::{ask::network_health, order::CommandError};
+use super::{fetch::network_health, maintenance::CommandError};
 use crate::api::{Network, condition};
 
 /// Interval between two checks.
@@ -52,7 +52,8 @@ impl FromStr for Goal {
 /// Polls until the callback reports nothing missing. Once `timeout` has passed since `started`, fails with the message
 /// that `timeout_message` builds from the last result.
 pub(super) async fn until(
-    (started, timeout): (Instant, Duration),
+    started: Instant,
+    timeout: Duration,
     timeout_message: impl Fn(&str) -> String,
     mut check: impl AsyncFnMut() -> Result<Option<String>, CommandError>,
 ) -> Result<(), CommandError> {
@@ -75,11 +76,11 @@ pub async fn wait(
     let networks = Api::<Network>::namespaced(client.clone(), namespace);
     let mut first = None;
     let timeout_message = |missing: &str| format!("timed out after {} s: {missing}", timeout.as_secs());
-    until((Instant::now(), timeout), timeout_message, async || {
+    until(Instant::now(), timeout, timeout_message, async || {
         Ok(match &goal {
             Goal::Condition { type_, status } => unmet(&networks.get(name).await?, type_, status),
             Goal::Progress | Goal::Height(_) => {
-                let health = network_health(client, (namespace, name)).await?;
+                let health = network_health(client, namespace, name).await?;
                 let height = health.height.unwrap_or(0);
                 let wanted = if let Goal::Height(height) = goal { height } else { *first.get_or_insert(height) + 1 };
                 (height < wanted).then(|| {

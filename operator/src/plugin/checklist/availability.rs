@@ -73,15 +73,18 @@ pub(super) fn zones(observed: &Observed, _: &Surroundings) -> Result<(), Gap> {
     let zone_of = |pod: &Pod| -> Option<String> {
         all_hosts.iter().find(|host| host.name_any() == hosts::host(pod))?.labels().get(pod::ZONE).cloned()
     };
+
     let status = observed.network.status.clone().unwrap_or_default();
     let total: u128 = status.quorum.total_power.parse().unwrap_or(0);
     require_seen(total > 0, "the operator has not reported the voting power yet")?;
+
     let powers: Vec<(&str, u128)> =
         voters(observed).map(|node| (node.metadata.name.as_deref().unwrap_or_default(), power(node))).collect();
     require_none(
         with_a_third(powers.iter().copied(), total, &pods, "zone", zone_of),
         "a zone outage would halt the chain; use at least four zones, and set spec.topologySpreadConstraints",
     )?;
+
     let placed = powers.iter().filter(|(name, _)| pods.get(*name).copied().and_then(zone_of).is_some());
     let local: u128 = status.peering.and_then(|peering| peering.local_power.parse().ok()).unwrap_or(total);
     require_seen(

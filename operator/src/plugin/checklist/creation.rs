@@ -11,7 +11,7 @@ use super::{Gap, Observed, Outcome, Surroundings, require, require_none, require
 use crate::{
     api::{Admission, Network},
     domain::history,
-    plugin::judge::policy_risk,
+    plugin::health::policy_risk,
 };
 
 /// The chain IDs of current and released samples.
@@ -48,6 +48,7 @@ pub(super) fn accounts(observed: &Observed, surroundings: &Surroundings) -> Resu
         keys.extend(genesis.validators.iter().map(|validator| validator.public_key.clone()));
         keys.extend(genesis.validators.iter().filter_map(|validator| validator.owner.clone()));
     }
+
     require_none(
         keys.into_iter().filter(|key| WELL_KNOWN_KEYS.contains(key)),
         "the genesis has a well-known key, with which anyone can sign; create the network with keys from `bizra-node keygen`",
@@ -72,7 +73,8 @@ pub(super) fn trust_period(_: &Observed, surroundings: &Surroundings) -> Result<
 }
 
 pub(super) fn epochs(_: &Observed, surroundings: &Surroundings) -> Result<(), Gap> {
-    let (blocks, most) = (seen(&surroundings.genesis)?.parameters.epoch_blocks, Parameters::recommended().epoch_blocks);
+    let blocks = seen(&surroundings.genesis)?.parameters.epoch_blocks;
+    let most = Parameters::recommended().epoch_blocks;
     require(
         blocks <= most,
         format!(

@@ -16,8 +16,8 @@ use serde_json::Value;
 use crate::{
     api::Network,
     plugin::{
-        ask::{describe_error, list},
         doctor::{all, in_namespace},
+        fetch::{describe_error, list},
     },
     resources::{genesis, names},
 };
@@ -75,17 +75,24 @@ async fn read_other_networks(client: &Client, network: &Network) -> Result<Vec<N
 }
 
 async fn read_operators(client: &Client, network: &Network) -> Result<Vec<Deployment>, String> {
-    let (home, own) = (network.operator().ok_or(NO_OPERATOR)?, network.namespace().unwrap_or_default());
+    let home = network.operator().ok_or(NO_OPERATOR)?;
+    let own = network.namespace().unwrap_or_default();
+
     let mut deployments = in_namespace::<Deployment>(client, home).await?;
-    deployments.retain(|deployment| {
-        let selector = deployment.spec.selector.match_labels.as_ref();
-        selector.and_then(|labels| labels.get("app.kubernetes.io/name")).is_some_and(|name| name == "bizra-operator")
-            && watched_namespaces(deployment).is_none_or(|watched| watched.split(',').any(|name| name == own))
-    });
+    deployments.retain(|deployment| is_operator(deployment) && watches(deployment, &own));
     if deployments.is_empty() {
         return Err(format!("no Deployment of the operator in namespace {home} watches namespace {own}"));
     }
     Ok(deployments)
+}
+
+fn is_operator(deployment: &Deployment) -> bool {
+    let selector = deployment.spec.selector.match_labels.as_ref();
+    selector.and_then(|labels| labels.get("app.kubernetes.io/name")).is_some_and(|name| name == "bizra-operator")
+}
+
+fn watches(operator: &Deployment, namespace: &str) -> bool {
+    watched_namespaces(operator).is_none_or(|watched| watched.split(',').any(|name| name == namespace))
 }
 
 /// The comma-separated namespaces to which an operator is limited.

@@ -35,14 +35,17 @@ fn enforced_policy(observed: &Observed) -> Result<&NetworkPolicySpec, Gap> {
 }
 
 pub(super) fn clients(observed: &Observed, surroundings: &Surroundings) -> Result<(), Gap> {
-    let (policy, wanted) = (enforced_policy(observed)?, &observed.network.spec.service);
+    let policy = enforced_policy(observed)?;
+    let wanted = &observed.network.spec.service;
     if wanted.type_ == ServiceType::ClusterIP {
         return Ok(());
     }
+
     require(policy.clients.is_some(), "the external Service admits every client; set spec.networkPolicy.clients")?;
     if wanted.type_ == ServiceType::LoadBalancer && !wanted.load_balancer_source_ranges.is_empty() {
         return Ok(());
     }
+
     let service = seen(&surroundings.service)?.spec.as_ref();
     require(
         service.and_then(|spec| spec.external_traffic_policy.as_deref()) == Some("Local"),

@@ -24,7 +24,7 @@ use crate::{
         key_report::{self, KeyReading},
         role,
     },
-    plugin::{order::CommandError, wait::until},
+    plugin::{maintenance::CommandError, wait::until},
     resources::{
         backup::Buckets,
         growth, labels, names, node as node_builder,
@@ -90,7 +90,8 @@ impl Reader<'_> {
     }
 
     async fn run_pods(&self, mut next: Pod) -> Result<SurveyOutput, CommandError> {
-        let (mut refused_keys, mut interruptions) = (RefusedKeys::Keep, 0);
+        let mut refused_keys = RefusedKeys::Keep;
+        let mut interruptions = 0;
         loop {
             self.api().create(&PostParams::default(), &next).await?;
             let ended = self.wait_for_end().await?.ok_or_else(|| "deleted".to_owned());
@@ -136,8 +137,9 @@ impl Reader<'_> {
 
     /// Waits until the node has its PVC and its configuration, and no pod uses them.
     async fn wait_for_volume(&self) -> Result<(PersistentVolumeClaim, ConfigMap), CommandError> {
-        let (name, mut found) = (self.node.name_any(), Default::default());
-        until((Instant::now(), self.options.timeout), str::to_owned, async || {
+        let name = self.node.name_any();
+        let mut found = Default::default();
+        until(Instant::now(), self.options.timeout, str::to_owned, async || {
             if self.api::<Pod>().get_opt(&name).await?.is_some() {
                 return Ok(Some("its pod has not terminated".to_owned()));
             }
@@ -163,9 +165,12 @@ impl Reader<'_> {
         let Self { network, node, .. } = self;
         let restore = node.spec.template.backup.as_ref().map(RestoreSpec::from);
         let (claim, config) = self.wait_for_volume().await?;
-        let (namespace, volume_id) = (node.namespace().unwrap_or_default(), claim.uid().unwrap_or_default());
+        let namespace = node.namespace().unwrap_or_default();
+        let volume_id = claim.uid().unwrap_or_default();
         let image = node_builder::complete_image(&node.spec.template.image, self.image);
-        let (order, replaces_keys) = (format!("recover-{volume_id}"), refused_keys == RefusedKeys::Replace);
+        let order = format!("recover-{volume_id}");
+        let replaces_keys = refused_keys == RefusedKeys::Replace;
+
         let build = |gives_ids| {
             let inputs = Inputs {
                 namespace: &namespace,
@@ -193,7 +198,9 @@ impl Reader<'_> {
             pull_secrets::inherit(pod.spec.as_mut(), &pull_secrets::recorded(&config));
             Ok::<_, CommandError>(pod)
         };
-        let (mut pod, dry_run) = (build(false)?, PostParams { dry_run: true, ..PostParams::default() });
+
+        let mut pod = build(false)?;
+        let dry_run = PostParams { dry_run: true, ..PostParams::default() };
         match self.api().create(&dry_run, &pod).await {
             // A cluster that assigns user and group IDs rejects pods that set their own.
             Err(kube::Error::Api(status)) if status.code == 403 => {
@@ -208,8 +215,11 @@ impl Reader<'_> {
     /// Waits until the pod has ended, or returns `None` if it was deleted. It passes on the log of a restore, which may
     /// take any time.
     async fn wait_for_end(&self) -> Result<Option<Pod>, CommandError> {
-        let (pods, name) = (self.api::<Pod>(), self.pod_name());
-        let (mut active_at, mut shown) = (Instant::now(), 0);
+        let pods = self.api::<Pod>();
+        let name = self.pod_name();
+        let mut active_at = Instant::now();
+        let mut shown = 0;
+
         while let Some(pod) = pods.get_opt(&name).await?.filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
             let restore = pod::container_statuses(&pod).find(|container| container.name == RESTORE_CONTAINER);
             if let Some(state) = restore.and_then(|restore| restore.state.as_ref()) {
@@ -221,6 +231,7 @@ impl Reader<'_> {
                     active_at = Instant::now();
                 }
             }
+
             let status = pod.status.clone().unwrap_or_default();
             let phase = status.phase.unwrap_or_default();
             if matches!(phase.as_str(), "Succeeded" | "Failed") {
@@ -243,8 +254,9 @@ impl Reader<'_> {
         if self.node.spec.template.storage.auto_grow.is_none() {
             return Err(CommandError::Refused(message("storage.autoGrow is not set")));
         }
+
         self.show("the volume is full; waiting for storage.autoGrow");
-        until((Instant::now(), self.options.timeout), message, async || {
+        until(Instant::now(), self.options.timeout, message, async || {
             let claim = self.api().get(&name).await?;
             Ok(if survey::has_size_of(failed, &claim) {
                 Some("storage.autoGrow has not expanded it (see its limit and coolDownSeconds)".to_owned())

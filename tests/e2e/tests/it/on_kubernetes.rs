@@ -11,7 +11,7 @@ use bizra_operator::plugin::Verdict;
 use bizra_operator::plugin::arguments::Reference;
 use bizra_operator::plugin::doctor::doctor;
 use bizra_operator::plugin::logs::{Line, Selection, logs};
-use bizra_operator::plugin::order::{CommandError, fence, restart, unfence};
+use bizra_operator::plugin::maintenance::{CommandError, fence, restart, unfence};
 use bizra_operator::plugin::wait::{Goal, wait};
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;

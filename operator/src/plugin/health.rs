@@ -114,47 +114,20 @@ pub fn evaluate(network: &Network, nodes: &[Node], operator: &Operator) -> Netwo
     let metadata = &network.metadata;
     let status = network.status.clone().unwrap_or_default();
     let samples: Vec<&[NodeMetrics; 2]> = nodes.iter().filter_map(|node| node.samples.as_ref().ok()).collect();
+    let members = status.peering.as_ref().map(|peering| peering.members.clone()).unwrap_or_default();
+    let power = sampled_power(&samples).or_else(|| reported_power(&status.quorum));
+
     let mut troubles = Vec::new();
     let mut verdict = Verdict::Well;
-
-    let ready = samples.iter().filter(|sample| sample[1].ready).filter_map(|sample| sample[1].power);
-    // A validator with peering also counts those of the other clusters.
-    let available = samples.iter().filter_map(|sample| sample[1].available_power);
-    let ready = available.fold(ready.fold(0, u64::saturating_add), u64::max);
-    let members = status.peering.as_ref().map(|peering| peering.members.clone()).unwrap_or_default();
-    let total = samples.iter().filter_map(|sample| sample[1].total_power).max();
-    let power = total.filter(|total| *total > 0).map(|total| Power { ready, total });
-    let power = power.or_else(|| reported_power(&status.quorum));
     let hibernated = is_true(&status.conditions, condition::HIBERNATED);
-    // An isolated node also counts stalled seconds, so the chain has halted only if every node reports a stall.
-    let is_halted = !samples.is_empty()
-        && samples.iter().all(|[before, now]| {
-            now.network_height == before.network_height && now.stalled_seconds > before.stalled_seconds
-        });
     if hibernated {
         troubles.push("the network is hibernated: spec.activity is Hibernated".to_owned());
-    } else if is_halted {
-        let detail = power.map_or_else(String::new, |power| format!("; {power}, more than two thirds are needed"));
-        troubles.push(format!("THE CHAIN IS HALTED{detail}"));
-        verdict = Verdict::Trouble;
     } else if samples.is_empty() {
-        let mut why: Vec<&str> =
-            nodes.iter().filter_map(|node| node.samples.as_ref().err()).map(String::as_str).collect();
-        why.dedup();
-        let why = if why.is_empty() { "the network has no nodes".to_owned() } else { why.join(", ") };
-        troubles.push(format!(
-            "no node could be queried ({why}): block production is unknown, and the values shown are from the operator's last status"
-        ));
+        troubles.push(no_response(nodes));
         verdict = Verdict::Unknown;
-    } else if let Some(power) = power {
-        let largest = samples.iter().filter_map(|sample| sample[1].power).max().unwrap_or(0);
-        if !power.is_quorum_without(0) {
-            troubles.push(format!("TOO FEW VALIDATORS CAN VOTE: {power}, more than two thirds are needed"));
-            verdict = Verdict::Trouble;
-        } else if !power.is_quorum_without(largest) {
-            troubles.push(format!("one more validator down stops the chain: {power}"));
-            verdict = Verdict::Trouble;
-        }
+    } else if let Some(trouble) = quorum_trouble(&samples, power) {
+        troubles.push(trouble);
+        verdict = Verdict::Trouble;
     }
 
     if !hibernated {
@@ -189,28 +162,69 @@ pub fn evaluate(network: &Network, nodes: &[Node], operator: &Operator) -> Netwo
     // A risk, not a fault, so it does not change the verdict.
     troubles.extend(policy_risk(network));
 
-    let height = samples
-        .iter()
-        .map(|sample| sample[1].height)
-        .max()
-        .or(status.height.and_then(|height| u64::try_from(height).ok()));
-    let node_sample = |node: &Node| NodeSample {
+    let sampled_height = samples.iter().map(|[_, now]| now.height).max();
+    let name =
+        [metadata.namespace.as_deref().unwrap_or_default(), metadata.name.as_deref().unwrap_or_default()].join("/");
+    NetworkHealth {
+        network: name,
+        chain_id: network.spec.chain_id.clone(),
+        verdict,
+        troubles,
+        height: sampled_height.or(status.height.and_then(|height| u64::try_from(height).ok())),
+        power,
+        nodes: nodes.iter().map(latest_sample).collect(),
+        members,
+    }
+}
+
+fn latest_sample(node: &Node) -> NodeSample {
+    NodeSample {
         name: node.object.metadata.name.clone().unwrap_or_default(),
         says: node.samples.as_ref().ok().map(|[_, now]| now.clone()),
         error: node.samples.as_ref().err().cloned(),
-    };
-    let name =
-        [metadata.namespace.as_deref().unwrap_or_default(), metadata.name.as_deref().unwrap_or_default()].join("/");
-    let chain_id = network.spec.chain_id.clone();
-    NetworkHealth {
-        network: name,
-        chain_id,
-        verdict,
-        troubles,
-        height,
-        power,
-        nodes: nodes.iter().map(node_sample).collect(),
-        members,
+    }
+}
+
+/// The power that the nodes report, if any of them knows the total.
+fn sampled_power(samples: &[&[NodeMetrics; 2]]) -> Option<Power> {
+    let latest = || samples.iter().map(|[_, now]| now);
+    let total = latest().filter_map(|now| now.total_power).max().filter(|total| *total > 0)?;
+    let local = latest().filter(|now| now.ready).filter_map(|now| now.power).fold(0, u64::saturating_add);
+
+    // A validator with peering also counts those of the other clusters.
+    let ready = latest().filter_map(|now| now.available_power).fold(local, u64::max);
+    Some(Power { ready, total })
+}
+
+/// Explains why there are no samples.
+fn no_response(nodes: &[Node]) -> String {
+    let mut why: Vec<&str> = nodes.iter().filter_map(|node| node.samples.as_ref().err()).map(String::as_str).collect();
+    why.dedup();
+    let why = if why.is_empty() { "the network has no nodes".to_owned() } else { why.join(", ") };
+    format!(
+        "no node could be queried ({why}): block production is unknown, and the values shown are from the operator's last status"
+    )
+}
+
+/// Describes a chain that has halted or is close to halting. There must be at least one sample.
+fn quorum_trouble(samples: &[&[NodeMetrics; 2]], power: Option<Power>) -> Option<String> {
+    // An isolated node also counts stalled seconds, so the chain has halted only if every node reports a stall.
+    let is_halted = samples.iter().all(|[before, now]| {
+        now.network_height == before.network_height && now.stalled_seconds > before.stalled_seconds
+    });
+    if is_halted {
+        let detail = power.map_or_else(String::new, |power| format!("; {power}, more than two thirds are needed"));
+        return Some(format!("THE CHAIN IS HALTED{detail}"));
+    }
+
+    let power = power?;
+    let largest = samples.iter().filter_map(|[_, now]| now.power).max().unwrap_or(0);
+    if !power.is_quorum_without(0) {
+        Some(format!("TOO FEW VALIDATORS CAN VOTE: {power}, more than two thirds are needed"))
+    } else if !power.is_quorum_without(largest) {
+        Some(format!("one more validator down stops the chain: {power}"))
+    } else {
+        None
     }
 }
 
@@ -233,7 +247,8 @@ pub(super) fn policy_risk(network: &Network) -> Option<String> {
 
 /// The power that the operator last reported.
 fn reported_power(quorum: &QuorumStatus) -> Option<Power> {
-    let (ready, total) = (quorum.ready_power.parse().ok()?, quorum.total_power.parse().ok()?);
+    let ready = quorum.ready_power.parse().ok()?;
+    let total = quorum.total_power.parse().ok()?;
     (total > 0).then_some(Power { ready, total })
 }
 
@@ -327,7 +342,7 @@ bizra_member_stored_bytes_total{owner="b"} 1048576"#;
         for part in ["UNHEALTHY", "b-v0 reports no connection to c-v0", "Available  -600 s  3 MiB   1 MiB   b"] {
             assert!(text.contains(part), "{text}");
         }
-        assert!(super::super::order::check_quorum_without(&health, "demo-v0").unwrap_err().contains("c-v0"));
+        assert!(super::super::maintenance::check_quorum_without(&health, "demo-v0").unwrap_err().contains("c-v0"));
     }
 
     #[test]

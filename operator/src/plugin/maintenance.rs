@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{
     NetworkHealth, Operator, QueryError, Verdict,
     arguments::{Kind, Reference},
-    ask::{list, message, network_health, operator, sample},
+    fetch::{list, message, network_health, operator, sample},
     folder::OutputDirError,
     wait::until,
 };
@@ -100,19 +100,20 @@ pub async fn fence(
     let node = Api::<BizraNode>::namespaced(client.clone(), namespace).get(name).await?;
     check_not_replaced(&node).map_err(CommandError::Refused)?;
     if !force {
-        let health = network_health(client, (namespace, &node.spec.network_ref.name)).await?;
+        let health = network_health(client, namespace, &node.spec.network_ref.name).await?;
         check_fence(&health, name)
             .map_err(|why| CommandError::Refused(format!("{why}; use --force to fence it anyway")))?;
     }
-    sign(client, (namespace, name), &json!("Fenced"), timeout, |state| state == "Fenced").await
+
+    set_signing(client, (namespace, name), &json!("Fenced"), timeout, |state| state == "Fenced").await
 }
 
 /// Unfences a node and waits until the node reports that it is no longer fenced.
 pub async fn unfence(client: &Client, at: (&str, &str), timeout: Duration) -> Result<(), CommandError> {
-    sign(client, at, &Value::Null, timeout, |state| state != "Fenced").await
+    set_signing(client, at, &Value::Null, timeout, |state| state != "Fenced").await
 }
 
-async fn sign(
+async fn set_signing(
     client: &Client,
     (namespace, name): (&str, &str),
     signing: &Value,
@@ -121,12 +122,13 @@ async fn sign(
 ) -> Result<(), CommandError> {
     let nodes = Api::<BizraNode>::namespaced(client.clone(), namespace);
     nodes.patch(name, &PatchParams::default(), &Patch::Merge(json!({"spec": {"signing": signing}}))).await?;
+
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
     let seconds = timeout.as_secs();
     let timeout_message = |why: &str| {
         format!("spec.signing was updated, but {name} did not confirm the change within {seconds} s: {why}")
     };
-    until((Instant::now(), timeout), timeout_message, async || {
+    until(Instant::now(), timeout, timeout_message, async || {
         Ok(match sample(&pods, name).await.map(|metrics| metrics.signing) {
             Ok(Some(state)) if is_done(&state) => None,
             Ok(Some(state)) => Some(format!("its signing state is {state}")),
@@ -157,6 +159,7 @@ pub async fn restart(
     let Some(first) = nodes.first() else {
         return Err(QueryError::None(format!("or node named {name} in namespace {namespace}")).into());
     };
+
     let network = Api::<Network>::namespaced(client.clone(), namespace).get(&first.spec.network_ref.name).await?;
     check_pods_are_recreated(&network, &nodes, &operator(client, &network).await).map_err(CommandError::Refused)?;
     for node in &nodes {
@@ -176,16 +179,14 @@ fn check_pods_are_recreated(network: &Network, nodes: &[BizraNode], operator: &O
     if let Some(rejected) = rejected_pod(nodes) {
         return Err(rejected.message);
     }
-    let paused = |reconciliation| reconciliation == Reconciliation::Paused;
-    match nodes.iter().find(|node| paused(node.spec.reconciliation)) {
-        _ if paused(network.spec.reconciliation) => {
-            Err("spec.reconciliation of the Network is Paused, so the pods would not be recreated".to_owned())
-        }
-        Some(node) => {
-            Err(format!("spec.reconciliation of {} is Paused, so its pod would not be recreated", node.name_any()))
-        }
-        None => Ok(()),
+
+    if network.spec.reconciliation == Reconciliation::Paused {
+        return Err("spec.reconciliation of the Network is Paused, so the pods would not be recreated".to_owned());
     }
+    if let Some(node) = nodes.iter().find(|node| node.spec.reconciliation == Reconciliation::Paused) {
+        return Err(format!("spec.reconciliation of {} is Paused, so its pod would not be recreated", node.name_any()));
+    }
+    Ok(())
 }
 
 async fn restart_one(
@@ -194,16 +195,20 @@ async fn restart_one(
     timeout: Duration,
     on_step: &mut impl FnMut(String),
 ) -> Result<(), CommandError> {
-    let (namespace, name) = (node.namespace().unwrap_or_default(), node.name_any());
+    let namespace = node.namespace().unwrap_or_default();
+    let name = node.name_any();
     let pods = Api::<Pod>::namespaced(client.clone(), &namespace);
     let Some(before) = pods.get_opt(&name).await? else {
         on_step(format!("{name} has no pod"));
         return Ok(());
     };
-    let (started, seconds) = (Instant::now(), timeout.as_secs());
+
+    // The eviction and the return share one timeout.
+    let started = Instant::now();
+    let seconds = timeout.as_secs();
     let timeout_message = |why: &str| format!("{name} could not be evicted safely within {seconds} s: {why}");
-    until((started, timeout), timeout_message, async || {
-        let health = network_health(client, (&namespace, &node.spec.network_ref.name)).await?;
+    until(started, timeout, timeout_message, async || {
+        let health = network_health(client, &namespace, &node.spec.network_ref.name).await?;
         if let Err(why) = check_quorum_without(&health, &name) {
             return Ok(Some(why));
         }
@@ -216,8 +221,9 @@ async fn restart_one(
     })
     .await?;
     on_step(format!("{name} is restarting"));
+
     let timeout_message = |why: &str| format!("{name} was not in sync within {seconds} s: {why}");
-    until((started, timeout), timeout_message, async || {
+    until(started, timeout, timeout_message, async || {
         if pods.get_opt(&name).await?.is_none_or(|pod| pod.uid() == before.uid()) {
             return Ok(Some("its pod is being recreated".to_owned()));
         }

@@ -26,7 +26,7 @@ use tokio::io::DuplexStream;
 
 use super::{
     NodeMetrics,
-    judge::{NetworkHealth, Node, Operator, evaluate},
+    health::{NetworkHealth, Node, Operator, evaluate},
 };
 use crate::{
     api::{BizraNode, Network},
@@ -63,10 +63,7 @@ pub async fn ask(
 }
 
 /// Returns the status of one network.
-pub(super) async fn network_health(
-    client: &Client,
-    (namespace, name): (&str, &str),
-) -> Result<NetworkHealth, QueryError> {
+pub(super) async fn network_health(client: &Client, namespace: &str, name: &str) -> Result<NetworkHealth, QueryError> {
     let statuses = ask(client, Some(namespace), Some(name)).await?;
     statuses.into_iter().next().ok_or_else(|| QueryError::None(name.to_owned()))
 }
@@ -125,6 +122,7 @@ pub(super) async fn operator(client: &Client, network: &Network) -> Operator {
     let Some(namespace) = network.operator() else {
         return Operator::Absent("no operator has reconciled the network yet".to_owned());
     };
+
     let leases: Api<Lease> = Api::namespaced(client.clone(), namespace);
     let lease = match leases.get_opt(LEASE).await {
         Ok(lease) => lease,
@@ -134,6 +132,7 @@ pub(super) async fn operator(client: &Client, network: &Network) -> Operator {
     };
     // A single replica may run without leader election.
     let Some(lease) = lease else { return Operator::Unknown(format!("there is no lease in namespace {namespace}")) };
+
     let own = network.namespace().unwrap_or_default();
     let is_held = is_held_for(&lease, &own);
     match lease_state(&lease.spec.unwrap_or_default(), namespace, Timestamp::now()) {
@@ -148,10 +147,11 @@ fn lease_state(lease: &LeaseSpec, namespace: &str, now: Timestamp) -> Operator {
     let Some(renewed) = &lease.renew_time else {
         return Operator::Absent(format!("no replica holds the lease in namespace {namespace}"));
     };
+
     let idle_seconds = now.as_second() - renewed.0.as_second();
-    if idle_seconds > 2 * i64::from(lease.lease_duration_seconds.unwrap_or(15))
-        || lease.holder_identity.as_ref().is_none_or(String::is_empty)
-    {
+    let has_expired = idle_seconds > 2 * i64::from(lease.lease_duration_seconds.unwrap_or(15));
+    let is_released = lease.holder_identity.as_ref().is_none_or(String::is_empty);
+    if has_expired || is_released {
         return Operator::Absent(format!(
             "no replica has held the lease in namespace {namespace} for {idle_seconds} s"
         ));
