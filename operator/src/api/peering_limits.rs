@@ -32,7 +32,9 @@ impl PeeringLimitsSpec {
     /// The node's settings, and the fields that are left out because the node would reject them.
     pub fn parse(&self) -> (PeeringLimits, Vec<String>) {
         let positive = |rate: i32| NonZeroU32::new(rate.try_into().ok()?);
-        let (mut limits, mut invalid) = (PeeringLimits::default(), Vec::new());
+        let mut limits = PeeringLimits::default();
+        let mut invalid = Vec::new();
+
         limits.serving_mebibytes_per_second = self.serving_mebibytes_per_second.and_then(positive);
         for (owner, rate) in &self.owners {
             match owner.parse::<Address>().ok().zip(positive(*rate)) {
@@ -40,12 +42,14 @@ impl PeeringLimitsSpec {
                 None => invalid.push(format!("owners[{owner:.64}]")),
             }
         }
+
         for (index, range) in self.proxy_cidrs.iter().enumerate() {
             match range.parse::<IpNet>() {
                 Ok(range) => limits.proxy_cidrs.push(range.to_string()),
                 Err(_) => invalid.push(format!("proxyCIDRs[{index}]")),
             }
         }
+
         (limits, invalid)
     }
 }

@@ -41,37 +41,45 @@ fn definition<K: CustomResourceExt>() -> Result<CustomResourceDefinition, serde_
     let mut definition = serde_json::to_value(K::crd())?;
     definition["metadata"]["annotations"] = json!({ ARGO_CD.0: ARGO_CD.1 });
     let kind = definition["spec"]["names"]["kind"].as_str().unwrap_or_default().to_owned();
+
     let columns = match kind.as_str() {
         "Network" => network::COLUMNS,
         "NodePool" => node_pool::COLUMNS,
         "Validator" => validator::COLUMNS,
         _ => bizra_node::COLUMNS,
     };
-    definition["spec"]["versions"][0]["additionalPrinterColumns"] =
-        columns.iter().map(|(name, type_, path)| json!({"name": name, "type": type_, "jsonPath": path})).collect();
     let wide = match kind.as_str() {
         "Validator" => validator::WIDE_COLUMNS,
         "BizraNode" => bizra_node::WIDE_COLUMNS,
         _ => &[],
     };
-    if let Some(columns) = definition["spec"]["versions"][0]["additionalPrinterColumns"].as_array_mut() {
-        let column = |(name, type_, path): &(&str, &str, &str)| json!({"name": name, "type": type_, "jsonPath": path, "priority": 1});
-        columns.extend(wide.iter().map(column));
-    }
+    let usual = columns.iter().map(|(name, type_, path)| json!({"name": name, "type": type_, "jsonPath": path}));
+    let wide =
+        wide.iter().map(|(name, type_, path)| json!({"name": name, "type": type_, "jsonPath": path, "priority": 1}));
+    definition["spec"]["versions"][0]["additionalPrinterColumns"] = usual.chain(wide).collect();
+
     let schema = &mut definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
     // The derived schema includes the long descriptions of embedded Kubernetes types, which would make the CRD too
     // large.
     bound(schema, Origin::Ours);
     label_rules::add(&mut schema["properties"]["spec"]);
     schema["x-kubernetes-validations"] = name_rules(&kind);
+
     schema["properties"]["status"]["default"] = json!({"observedGeneration": -1});
     schema["properties"]["status"]["properties"]["observedGeneration"]["default"] = json!(-1);
-    let conditions = &mut schema["properties"]["status"]["properties"]["conditions"];
+    complete_conditions(&mut schema["properties"]["status"]["properties"]["conditions"]);
+
+    serde_json::from_value(definition)
+}
+
+/// Makes the conditions a bounded map by type, with one description for the whole list.
+fn complete_conditions(conditions: &mut Value) {
     conditions["x-kubernetes-list-type"] = json!("map");
     conditions["x-kubernetes-list-map-keys"] = json!(["type"]);
     conditions["maxItems"] = json!(32);
     conditions["description"] = json!(CONDITIONS);
     conditions["items"]["properties"]["message"]["maxLength"] = json!(32768);
+
     for name in ["lastTransitionTime", "message", "observedGeneration", "reason", "status", "type"] {
         if let Some(property) = conditions["items"]["properties"][name].as_object_mut() {
             property.remove("description");
@@ -80,7 +88,6 @@ fn definition<K: CustomResourceExt>() -> Result<CustomResourceDefinition, serde_
     if let Some(fields) = conditions.as_object_mut() {
         fields.remove("default");
     }
-    serde_json::from_value(definition)
 }
 
 /// Validation rules for object names, which become host names and parts of other names.
@@ -91,6 +98,7 @@ fn name_rules(kind: &str) -> Value {
         "NodePool" => 59,
         _ => 63,
     };
+
     let mut rules = json!([
         {
             "rule": format!("size(self.metadata.name) <= {longest}"),
@@ -101,13 +109,18 @@ fn name_rules(kind: &str) -> Value {
             "message": format!("a {kind}'s name is used as a host name; choose one that starts with a letter and contains only a-z, 0-9 and '-'"),
         },
     ]);
-    if let (true, Some(rules)) = (kind == "BizraNode", rules.as_array_mut()) {
+
+    if kind == "BizraNode"
+        && let Some(rules) = rules.as_array_mut()
+    {
         rules.push(json!({
             "rule": "!(self.metadata.name in ['ca', 'operator-ca'])",
             "message": "this name is reserved for CA certificates; choose another name",
         }));
     }
-    if let (true, Some(rules)) = (kind == "Network", rules.as_array_mut()) {
+    if kind == "Network"
+        && let Some(rules) = rules.as_array_mut()
+    {
         // Applies only to updates, so that a manifest that lists jailings from another cluster can be applied to a new
         // one.
         rules.push(json!({
@@ -153,16 +166,19 @@ fn bound(schema: &mut Value, origin: Origin) {
     if fields.get("x-kubernetes-int-or-string") == Some(&json!(true)) {
         fields.entry("maxLength").or_insert_with(|| json!(32));
     }
+
     if origin == Origin::Kubernetes {
         fields.remove("description");
     } else if let Some(Value::String(text)) = fields.get_mut("description") {
         *text = on_one_line(text);
     }
+
     // Without `nullable`, the API server drops nulls, so `has()` is true only for fields that have a value.
     fields.remove("nullable");
     if fields.get("default") == Some(&Value::Null) {
         fields.remove("default");
     }
+
     for key in ["items", "additionalProperties"] {
         if let Some(inner) = fields.get_mut(key) {
             bound(inner, origin);
@@ -182,7 +198,10 @@ fn bound_properties(properties: &mut Map<String, Value>, origin: Origin) {
         let embedded = EMBEDDED.contains(&name.as_str());
         bound(property, if embedded { Origin::Kubernetes } else { origin });
         // Keep this crate's description of the field even if its type comes from Kubernetes.
-        if let (Some(Value::String(text)), true, Origin::Ours) = (description, embedded, origin) {
+        if embedded
+            && origin == Origin::Ours
+            && let Some(Value::String(text)) = description
+        {
             property["description"] = json!(on_one_line(&text));
         }
     }

@@ -184,6 +184,7 @@ pub(crate) fn add_backup(spec: &mut PodSpec, network: &str, backup: &BackupSpec)
 pub(super) fn add_restore(spec: &mut PodSpec, restore: &RestoreSpec, recovery: Option<Recovery>) {
     let mut init = spec.init_containers.iter().flatten();
     let Some(genesis) = init.find(|container| container.name == GENESIS_CONTAINER) else { return };
+
     let config = format!("{CONFIG_DIR}/{}", config_map::FILE);
     let mut container = Container { name: RESTORE_CONTAINER.to_owned(), ..genesis.clone() };
     let arguments =
@@ -201,6 +202,7 @@ pub(super) fn add_restore(spec: &mut PodSpec, restore: &RestoreSpec, recovery: O
         })
     };
     arguments.extend(from.map(|from| format!("--from={from}")));
+
     container.volume_mounts.get_or_insert_default().push(mount("config", CONFIG_DIR, true));
     grant(spec, &mut container, restore.secret.as_ref(), restore.service_account_name.as_ref());
     spec.init_containers.get_or_insert_default().push(container);

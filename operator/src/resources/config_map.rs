@@ -102,6 +102,16 @@ pub struct NodeSettings<'a> {
     pub peering: Option<&'a PeeringConfiguration>,
 }
 
+fn retention_configuration(retention: Option<&RetentionSpec>) -> RetentionConfiguration {
+    let Some(retention) = retention else { return RetentionConfiguration::default() };
+    match retention.blocks {
+        // The schema admits only positive numbers.
+        Some(blocks) => RetentionConfiguration { archive: false, blocks: blocks.unsigned_abs() },
+        None if retention.fit => RetentionConfiguration::FIT,
+        None => RetentionConfiguration::default(),
+    }
+}
+
 /// Text of a node's configuration file.
 pub fn node_file(
     node: &str,
@@ -121,6 +131,7 @@ pub fn node_file(
         };
         others.map(peer).collect()
     };
+
     let mut text = toml::to_string(&Configuration {
         node_name: node.to_owned(),
         data_dir: pod::DATA_DIR.into(),
@@ -140,17 +151,11 @@ pub fn node_file(
             operator_ca_file: certificates.join(OPERATOR_AUTHORITY),
         }),
         listen: ListenConfiguration::default(),
-        retention: settings.retention.map_or_else(RetentionConfiguration::default, |retention| {
-            match retention.blocks {
-                // The schema admits only positive numbers.
-                Some(blocks) => RetentionConfiguration { archive: false, blocks: blocks.unsigned_abs() },
-                None if retention.fit => RetentionConfiguration::FIT,
-                None => RetentionConfiguration::default(),
-            }
-        }),
+        retention: retention_configuration(settings.retention),
         sync: SyncConfiguration { snapshot: !settings.archive, ..SyncConfiguration::default() },
         peers: peers(neighbors.validators),
     })?;
+
     if let Some(peering) = settings.peering {
         text.push_str(PEERING);
         text.push_str(&toml::to_string(peering)?);
@@ -160,6 +165,7 @@ pub fn node_file(
         text.push_str(FOLLOWERS);
         text.push_str(&toml::to_string(&Peers { peers: followers })?);
     }
+
     for peer in peers(neighbors.replaced) {
         let entry = toml::to_string(&Peers { peers: vec![peer] })?;
         let comment: String = entry.split_inclusive('\n').flat_map(|line| [REPLACED, line]).collect();

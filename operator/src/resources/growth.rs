@@ -55,10 +55,13 @@ impl VolumeUsage {
 
     /// Reads a node's status. With `retention.fit`, a volume is meant to be full, as long as pruning keeps up.
     pub fn of(status: &NodeStatus, retention: Option<&RetentionSpec>) -> Self {
-        let (total, free) = (status.volume_total_bytes, status.volume_free_bytes);
-        if total == 0 || status.volume_bounded && retention.is_some_and(|retention| retention.fit) {
+        let total = status.volume_total_bytes;
+        let free = status.volume_free_bytes;
+        let is_full_by_design = status.volume_bounded && retention.is_some_and(|retention| retention.fit);
+        if total == 0 || is_full_by_design {
             return Self::default();
         }
+
         let growth_bytes_per_second = status.volume_growth_bytes_per_second;
         let needed = growth_bytes_per_second.saturating_mul(LEAD_SECONDS).max(total / ROOM_DIVISOR);
         let shortage = match status.volume_reserve_bytes {
@@ -126,7 +129,8 @@ pub fn decide(existing: &PersistentVolumeClaim, storage: &StorageSpec, usage: Vo
     let status = existing.status.as_ref();
     let bound = status.and_then(|status| status.phase.as_deref()) == Some("Bound");
     // Only a bound PVC can be expanded.
-    let (Some(requested), true) = (requested_bytes(existing), bound) else { return Growth::Enough };
+    let Some(requested) = requested_bytes(existing).filter(|_| bound) else { return Growth::Enough };
+
     let shrinks = |wanted| planted::is(Bug::VolumeShrinks) && wanted < requested;
     if bytes(&storage.size).is_some_and(|wanted| wanted > requested || shrinks(wanted)) {
         return Growth::To(storage.size.clone());
@@ -135,18 +139,21 @@ pub fn decide(existing: &PersistentVolumeClaim, storage: &StorageSpec, usage: Vo
     if let Some(size) = corrected_size(existing, storage, requested, capacity) {
         return Growth::BackTo(size);
     }
+
     let Some(auto) = storage.auto_grow.as_ref().filter(|auto| usage.reaches(threshold(auto))) else {
         return if usage.is_nearly_full() { Growth::NotAllowed } else { Growth::Enough };
     };
     if capacity.is_some_and(|capacity| capacity < requested) {
         return Growth::InProgress;
     }
+
     let limit = bytes(&auto.limit).unwrap_or(0);
     let step = usage.step(auto, requested);
     let target = requested.saturating_add(step).div_ceil(MEBIBYTE).saturating_mul(MEBIBYTE).min(limit);
     if target <= requested {
         return Growth::NotAllowed;
     }
+
     let grown_at = pod::annotation(&existing.metadata, labels::GROWN_AT).and_then(|at| at.parse::<Timestamp>().ok());
     let pause = SignedDuration::from_secs(i64::from(auto.cool_down_seconds));
     match grown_at.and_then(|at| at.checked_add(pause).ok()).filter(|at| *at > now) {
@@ -167,6 +174,7 @@ fn corrected_size(
 ) -> Option<String> {
     let asked = pod::annotation(&existing.metadata, labels::ASKED_SIZE).and_then(bytes);
     let capacity = capacity.filter(|capacity| *capacity < requested && asked == Some(requested))?;
+
     let wanted = bytes(&storage.size)?;
     let allowed = storage.auto_grow.as_ref().and_then(|auto| bytes(&auto.limit)).unwrap_or(0).max(wanted);
     let least = (capacity / MEBIBYTE + 1) * MEBIBYTE;

@@ -53,8 +53,10 @@ pub fn network_policy(
         ingress.extend(callers(network, name, service_target));
     }
     ingress.extend(monitoring(network));
+
     let mut egress = vec![to(Some(nodes()), &[bizra_proto::port::PEER]), resolvers()];
     egress.extend(traces(network));
+
     if let Some(peering) = &network.spec.peering {
         ingress.extend(rule_unless_empty(other_members(peering.ingress_ranges()), &[bizra_proto::port::PEERING]));
         let members = other_members(peering.egress_ranges());
@@ -63,6 +65,7 @@ pub fn network_policy(
             egress.push(NetworkPolicyEgressRule { to: members, ports: Some(vec![any_tcp_port()]) });
         }
     }
+
     let spec = NetworkPolicySpec {
         pod_selector: Some(selector(labels::selector(name))),
         policy_types: Some(vec!["Ingress".to_owned(), "Egress".to_owned()]),
@@ -106,7 +109,9 @@ pub fn buckets_policy(network: &Network, name: &str, namespace: &str) -> Network
 
 /// True if `live` isolates the same pods as `desired`, and has no additional rule for the client ports.
 pub fn restricts_clients(live: &NetworkPolicy, desired: &NetworkPolicy) -> bool {
-    let (Some(live), Some(desired)) = (&live.spec, &desired.spec) else { return false };
+    let Some(live) = &live.spec else { return false };
+    let Some(desired) = &desired.spec else { return false };
+
     let is_other_port = |port: &NetworkPolicyPort| {
         port.end_port.is_none()
             && matches!(&port.port, Some(IntOrString::Int(number)) if !CLIENT_PORTS.map(i32::from).contains(number))
@@ -123,7 +128,8 @@ pub fn restricts_clients(live: &NetworkPolicy, desired: &NetworkPolicy) -> bool 
 /// True if one of the operator's policies applies to the pods of this Deployment.
 pub fn selects(policy: &NetworkPolicy, deployment: &Deployment) -> bool {
     let required = policy.spec.as_ref().and_then(|spec| spec.pod_selector.as_ref()?.match_labels.as_ref());
-    let (Some(required), Some(actual)) = (required, &deployment.spec.selector.match_labels) else { return false };
+    let Some(required) = required else { return false };
+    let Some(actual) = &deployment.spec.selector.match_labels else { return false };
     required.iter().all(|(key, value)| actual.get(key) == Some(value))
 }
 
@@ -188,6 +194,7 @@ fn collector(network: &Network) -> Option<Vec<NetworkPolicyPeer>> {
     if let Some(peers) = &network.spec.network_policy.traces {
         return Some(valid_peers(peers));
     }
+
     let (scheme, address) = network.spec.traces_endpoint.as_deref()?.split_once("://")?;
     let host = address.rsplit_once(':')?.0.to_ascii_lowercase();
     if let Ok(address) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
@@ -197,6 +204,7 @@ fn collector(network: &Network) -> Option<Vec<NetworkPolicyPeer>> {
         // The address may be that of a Service, which is translated to a pod's before the policy applies.
         return Some(vec![block, namespaces(BTreeMap::new())]);
     }
+
     let namespace = match host.split('.').collect::<Vec<_>>()[..] {
         [_] => return Some(vec![pods(BTreeMap::new())]),
         [_, namespace, "svc", ..] | [_, _, namespace, "svc", ..] => namespace,

@@ -23,7 +23,7 @@ pub fn validator(
     let mut all_labels = labels::of_node(network_name, name);
     all_labels.insert(labels::COMPONENT.to_owned(), labels::Component::Validator.label().to_owned());
     let network_ref = NetworkReference { name: network_name.to_owned() };
-    controlled(network, all_labels, network_ref, (namespace, name), template, default_image)
+    controlled(network, all_labels, network_ref, namespace, name, template, default_image)
 }
 
 /// A full node of a pool.
@@ -39,30 +39,29 @@ pub fn member(
     let mut all_labels = labels::of_node(&network_ref.name, name);
     all_labels.insert(labels::COMPONENT.to_owned(), labels::Component::FullNode.label().to_owned());
     all_labels.insert(labels::POOL.to_owned(), pool_name.to_owned());
-    controlled(pool, all_labels, network_ref, (namespace, name), template, default_image)
+    controlled(pool, all_labels, network_ref, namespace, name, template, default_image)
 }
 
 fn controlled<K: Resource<DynamicType = ()>>(
     owner: &K,
     all_labels: BTreeMap<String, String>,
     network_ref: NetworkReference,
-    (namespace, name): (&str, &str),
+    namespace: &str,
+    name: &str,
     template: NodeTemplate,
     default_image: &ImageSpec,
 ) -> Result<BizraNode, serde_json::Error> {
-    let revision = revision::of_template(&template)?;
+    let annotations = [
+        (labels::TEMPLATE_REVISION.to_owned(), revision::of_template(&template)?),
+        (labels::DEFAULT_IMAGE.to_owned(), image_reference(default_image)),
+    ];
+
     Ok(BizraNode {
         metadata: ObjectMeta {
             name: Some(name.to_owned()),
             namespace: Some(namespace.to_owned()),
             labels: Some(all_labels),
-            annotations: Some(
-                [
-                    (labels::TEMPLATE_REVISION.to_owned(), revision),
-                    (labels::DEFAULT_IMAGE.to_owned(), image_reference(default_image)),
-                ]
-                .into(),
-            ),
+            annotations: Some(annotations.into()),
             owner_references: Some(vec![controlled_by(owner)]),
             ..ObjectMeta::default()
         },

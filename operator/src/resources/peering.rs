@@ -21,15 +21,18 @@ pub fn service(name: &str, node: &BizraNode, validator: Option<&Validator>, spec
     let network = &node.spec.network_ref.name;
     let mut selector = labels::selector(network);
     selector.insert(labels::PEERING_ADDRESS.to_owned(), name.to_owned());
+
     let mut annotations = spec.annotations.clone();
     for value in annotations.values_mut() {
         *value = value.replace(NODE_PLACEHOLDER, name);
     }
     annotations.extend(validator.map(|validator| (labels::ADDRESS_OF.to_owned(), validator.name_any())));
+
     // The garbage collector keeps the Service while either owner exists.
     let second_owner = validator
         .filter(|validator| validator.metadata.deletion_timestamp.is_none())
         .map(|validator| OwnerReference { controller: None, block_owner_deletion: None, ..controlled_by(validator) });
+
     let source_ranges = spec.load_balancer_source_ranges.as_deref().unwrap_or_else(|| spec.ingress_ranges());
     // `Local` keeps the callers' addresses, for the network policy and the node's limits per address.
     let traffic_policy = spec.external_traffic_policy.unwrap_or(TrafficPolicy::Local);
@@ -39,6 +42,7 @@ pub fn service(name: &str, node: &BizraNode, validator: Option<&Validator>, spec
         PeeringType::External => "ClusterIP",
     };
     let is_balanced = spec.type_ == PeeringType::LoadBalancer;
+
     Service {
         metadata: ObjectMeta {
             name: Some(names::peering_service(name)),

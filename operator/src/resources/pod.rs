@@ -138,6 +138,7 @@ pub fn pod(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> Result<Pod, se
     add_restarts(&mut spec, inputs.restarts);
     select_linux(&mut spec);
     probe_startup_every_second(&mut spec);
+
     let mut all_labels = template.pod.labels.clone();
     for (label, value) in NO_MESH_LABELS {
         all_labels.entry(label.to_owned()).or_insert_with(|| value.to_owned());
@@ -153,6 +154,7 @@ pub fn pod(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> Result<Pod, se
     if let Some(pool) = label(&owner.metadata, labels::POOL) {
         all_labels.insert(labels::POOL.to_owned(), pool.to_owned());
     }
+
     let mut annotations = template.pod.annotations.clone();
     annotations.entry(NO_MESH_ANNOTATION.0.to_owned()).or_insert_with(|| NO_MESH_ANNOTATION.1.to_owned());
     if inputs.component == labels::Component::FullNode {
@@ -161,6 +163,7 @@ pub fn pod(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> Result<Pod, se
     }
     annotations.insert(labels::VOLUME_ID.to_owned(), inputs.volume_id.to_owned());
     annotations.insert(labels::REVISION.to_owned(), revision);
+
     if let Some(repair) = &inputs.repair {
         annotations.insert(labels::REPAIR.to_owned(), repair.replaces.to_owned());
         add_reset(&mut spec, repair);
@@ -168,6 +171,7 @@ pub fn pod(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> Result<Pod, se
             add_key_replacement(&mut spec, repair.replaces);
         }
     }
+
     Ok(Pod {
         metadata: ObjectMeta {
             name: Some(name.to_owned()),
@@ -182,9 +186,14 @@ pub fn pod(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> Result<Pod, se
     })
 }
 
-fn pod_spec(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> PodSpec {
-    let template = &owner.spec.template;
-    let network = owner.spec.network_ref.name.as_str();
+/// The containers that every node's pod has, in the order in which they run.
+struct Containers {
+    key: Container,
+    wait: Container,
+    main: Container,
+}
+
+fn containers(template: &NodeTemplate, name: &str, inputs: &Inputs<'_>) -> Containers {
     let resources = resources(template.resources.as_ref());
     let container = |container_name: &str, arguments: &[&str], mounts: Vec<VolumeMount>| Container {
         name: container_name.to_owned(),
@@ -204,36 +213,32 @@ fn pod_spec(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> PodSpec {
     let genesis = || mount("genesis", GENESIS_DIR, true);
     let certificates = || mount("certificates", CERTIFICATES_DIR, true);
 
-    let key = container(
-        KEY_CONTAINER,
-        &[
-            "init-key",
-            "--data-dir",
-            DATA_DIR,
-            "--chain-id",
-            inputs.chain_id,
-            "--node-name",
-            name,
-            "--volume-id",
-            inputs.volume_id,
-        ],
-        vec![data()],
-    );
-    let wait = container(
-        GENESIS_CONTAINER,
-        &[
-            "init-genesis",
-            "--data-dir",
-            DATA_DIR,
-            "--genesis-dir",
-            GENESIS_DIR,
-            "--certificates-dir",
-            CERTIFICATES_DIR,
-            "--node-name",
-            name,
-        ],
-        vec![data(), genesis(), certificates()],
-    );
+    let key_arguments = [
+        "init-key",
+        "--data-dir",
+        DATA_DIR,
+        "--chain-id",
+        inputs.chain_id,
+        "--node-name",
+        name,
+        "--volume-id",
+        inputs.volume_id,
+    ];
+    let key = container(KEY_CONTAINER, &key_arguments, vec![data()]);
+
+    let wait_arguments = [
+        "init-genesis",
+        "--data-dir",
+        DATA_DIR,
+        "--genesis-dir",
+        GENESIS_DIR,
+        "--certificates-dir",
+        CERTIFICATES_DIR,
+        "--node-name",
+        name,
+    ];
+    let wait = container(GENESIS_CONTAINER, &wait_arguments, vec![data(), genesis(), certificates()]);
+
     let config_file = format!("{CONFIG_DIR}/{}", super::config_map::FILE);
     let mut main = Container {
         ports: Some(vec![
@@ -253,14 +258,26 @@ fn pod_spec(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> PodSpec {
             vec![data(), mount("config", CONFIG_DIR, true), genesis(), certificates()],
         )
     };
-    // These are environment variables because older nodes reject unknown fields in the configuration file.
-    let history = inputs.history.iter().map(|address| variable(("BIZRA_HISTORY", address.clone())));
-    let traces = inputs.traces.iter().map(|&address| variable(("BIZRA_TRACES", address.to_owned())));
-    let limit =
-        template.protocol_version_limit.map(|limit| variable(("BIZRA_PROTOCOL_VERSION_LIMIT", limit.to_string())));
-    main.env.get_or_insert_default().extend(
-        history.chain(traces).chain(inputs.traces_ca.map(|pem| variable(("BIZRA_CA", pem.to_owned())))).chain(limit),
-    );
+    main.env.get_or_insert_default().extend(optional_variables(template, inputs));
+
+    Containers { key, wait, main }
+}
+
+/// These settings are environment variables because older nodes reject unknown fields in the configuration file.
+fn optional_variables(template: &NodeTemplate, inputs: &Inputs<'_>) -> Vec<EnvVar> {
+    let settings = [
+        ("BIZRA_HISTORY", inputs.history.clone()),
+        ("BIZRA_TRACES", inputs.traces.map(str::to_owned)),
+        ("BIZRA_CA", inputs.traces_ca.map(str::to_owned)),
+        ("BIZRA_PROTOCOL_VERSION_LIMIT", template.protocol_version_limit.map(|limit| limit.to_string())),
+    ];
+    settings.into_iter().filter_map(|(name, value)| Some(variable((name, value?)))).collect()
+}
+
+fn pod_spec(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> PodSpec {
+    let template = &owner.spec.template;
+    let network = owner.spec.network_ref.name.as_str();
+    let Containers { key, wait, main } = containers(template, name, inputs);
 
     PodSpec {
         hostname: Some(name.to_owned()),
@@ -328,6 +345,7 @@ fn add_reset(spec: &mut PodSpec, repair: &PodRepair<'_>) {
         DatabaseAction::ResetIfCorrupt => &["--if-corrupt"],
         DatabaseAction::Reset => &[],
     };
+
     let arguments = ["reset-database", "--data-dir", DATA_DIR, "--order", repair.replaces];
     let Some(init) = &mut spec.init_containers else { return };
     let Some(at) = init.iter().position(|container| container.name == KEY_CONTAINER) else { return };
@@ -342,8 +360,9 @@ fn add_reset(spec: &mut PodSpec, repair: &PodRepair<'_>) {
 fn add_restarts(spec: &mut PodSpec, documents: &[String]) {
     for (number, document) in (1..).zip(documents) {
         let name = format!("{RESTART_CONTAINER}{number}");
-        let (directory, config) =
-            (format!("{RESTARTS_DIR}/{number}"), format!("{CONFIG_DIR}/{}", super::config_map::FILE));
+        let directory = format!("{RESTARTS_DIR}/{number}");
+        let config = format!("{CONFIG_DIR}/{}", super::config_map::FILE);
+
         let init = spec.init_containers.get_or_insert_default();
         let Some(genesis) = init.iter().find(|container| container.name == GENESIS_CONTAINER) else { return };
         let file = format!("{directory}/restart.json");
@@ -353,6 +372,7 @@ fn add_restarts(spec: &mut PodSpec, documents: &[String]) {
             .volume_mounts
             .get_or_insert_default()
             .extend([mount("config", CONFIG_DIR, true), mount(&name, &directory, true)]);
+
         let before_restore = init.iter().position(|container| container.name == RESTORE_CONTAINER);
         init.insert(before_restore.unwrap_or(init.len()), apply);
         spec.volumes.get_or_insert_default().push(config_volume(&name, document.clone(), None));
@@ -467,10 +487,12 @@ pub(super) fn modest_resources(cpu: &str, memory: &str) -> ResourceRequirements 
 fn resources(wanted: Option<&ResourceRequirements>) -> ResourceRequirements {
     let mut requests = wanted.and_then(|resources| resources.requests.clone()).unwrap_or_default();
     let mut limits = wanted.and_then(|resources| resources.limits.clone()).unwrap_or_default();
+
     let memory =
         limits.get("memory").or_else(|| requests.get("memory")).cloned().unwrap_or_else(|| Quantity("1Gi".to_owned()));
     requests.insert("memory".to_owned(), memory.clone());
     limits.insert("memory".to_owned(), memory);
+
     let cpu = limits.get("cpu").cloned().unwrap_or_else(|| Quantity("250m".to_owned()));
     requests.entry("cpu".to_owned()).or_insert(cpu);
     ResourceRequirements { requests: Some(requests), limits: Some(limits), claims: None }

@@ -148,12 +148,14 @@ fn policies(owner: &Owner<'_>, operator_namespace: &str) -> Vec<NetworkPolicy> {
             egress,
         }),
     };
+
     let grpc = [bizra_proto::port::GRPC];
     let nodes = labels::component_selector(owner.name, labels::Component::FullNode);
     let projections = || Some(vec![rules::pods(selector(owner.name))]);
     let from_nodes = rules::from(Some(vec![rules::pods(nodes.clone())]), &grpc);
     let from_operator = rules::from(Some(vec![rules::operator(operator_namespace)]), &[bizra_proto::port::MONITORING]);
     let callers = rules::monitoring(owner.network).into_iter().chain([from_nodes, from_operator]).collect();
+
     vec![
         policy(
             names::full_nodes(owner.name),
@@ -234,6 +236,7 @@ fn container(owner: &Owner<'_>, projection: &ProjectionSpec, image: &ImageSpec) 
         ("BIZRA_MONITORING", format!("[::]:{monitoring}")),
         ("BIZRA_LISTEN", format!("[::]:{}", bizra_proto::port::GRPC)),
     ];
+
     if let Some(secret) = &projection.ca_secret {
         mounts.push(mount("ca", CA_DIR, true));
         // The projection ignores a missing CA file. This variable makes the kubelet report a missing Secret or key.
@@ -244,6 +247,7 @@ fn container(owner: &Owner<'_>, projection: &ProjectionSpec, image: &ImageSpec) 
         settings.push(("BIZRA_CERTIFICATE", format!("{CERTIFICATE_DIR}/tls.crt")));
         settings.push(("BIZRA_CERTIFICATE_KEY", format!("{CERTIFICATE_DIR}/tls.key")));
     }
+
     Container {
         name: "projection".to_owned(),
         image: Some(image_reference(image)),

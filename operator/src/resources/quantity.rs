@@ -14,6 +14,7 @@ pub fn billionths(text: &str) -> Option<u128> {
     let (number, unit) = text.split_at(end);
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
+
     // Powers of two and of ten.
     let (binary, decimal) = match unit {
         "Ki" => (10, 0),
@@ -34,6 +35,7 @@ pub fn billionths(text: &str) -> Option<u128> {
         "E" => (0, 18),
         exponent => (0, exponent.strip_prefix(['e', 'E'])?.parse::<i32>().ok()?),
     };
+
     let power = decimal.saturating_add(DIGITS).saturating_sub(i32::try_from(fraction.len()).ok()?);
     let amount = digits.checked_mul(1 << binary)?;
     let shift = 10_u128.checked_pow(power.unsigned_abs())?;

@@ -25,20 +25,25 @@ pub fn pod(
     pod.metadata.name = Some(name(node));
     let size = growth::requested_bytes(claim).map(|size| (labels::ASKED_SIZE.to_owned(), size.to_string()));
     pod.metadata.annotations.get_or_insert_default().extend(size);
+
     let Some(spec) = &mut pod.spec else { return Ok(pod) };
     // A volume without keys gets new ones, as in the pod of a new node.
     spec.init_containers.iter_mut().flatten().for_each(quiet);
     let is_needed =
         |name: &str| [KEY_CONTAINER, RESTORE_CONTAINER].contains(&name) || name.starts_with(RESTART_CONTAINER);
     spec.init_containers.get_or_insert_default().retain(|container| is_needed(&container.name));
+
     spec.containers.retain(|container| container.name == NODE_CONTAINER);
     for container in &mut spec.containers {
         let config = format!("{CONFIG_DIR}/{}", config_map::FILE);
         container.args = Some(["recover", "report", "--config", &config, "--out", "-"].map(str::to_owned).into());
         container.ports = None;
-        (container.startup_probe, container.liveness_probe, container.readiness_probe) = (None, None, None);
+        container.startup_probe = None;
+        container.liveness_probe = None;
+        container.readiness_probe = None;
         quiet(container);
     }
+
     spec.restart_policy = Some("Never".to_owned());
     Ok(pod)
 }

@@ -161,8 +161,8 @@ fn edge(network: &Network, name: &str, platform: Platform, gateway: &GatewaySpec
     })
 }
 
-fn connections(network: &Network, name: &str, gateway: &GatewaySpec) -> Value {
-    let origins = &network.spec.service.allowed_origins;
+/// The HTTP filters, in the order in which a request passes them.
+fn http_filters(gateway: &GatewaySpec, origins: &[String]) -> Vec<Value> {
     let mut filters = Vec::new();
     if !origins.is_empty() {
         filters.push(http_filter("cors", "Cors", json!({})));
@@ -171,6 +171,7 @@ fn connections(network: &Network, name: &str, gateway: &GatewaySpec) -> Value {
         filters.push(http_filter("jwt_authn", "JwtAuthentication", tokens(authentication)));
         filters.push(http_filter("rbac", "RBAC", json!({})));
     }
+
     filters.push(http_filter(
         "local_ratelimit",
         "LocalRateLimit",
@@ -193,10 +194,15 @@ fn connections(network: &Network, name: &str, gateway: &GatewaySpec) -> Value {
             },
         }),
     ));
+
     let mut buffer = http_filter("buffer", "Buffer", json!({"max_request_bytes": BODY_MAX_BYTES}));
     buffer["disabled"] = json!(true);
     filters.extend([buffer, http_filter("router", "Router", json!({}))]);
+    filters
+}
 
+fn connections(network: &Network, name: &str, gateway: &GatewaySpec) -> Value {
+    let origins = &network.spec.service.allowed_origins;
     let mut host = json!({
         "name": "nodes",
         "domains": ["*"],
@@ -209,6 +215,7 @@ fn connections(network: &Network, name: &str, gateway: &GatewaySpec) -> Value {
     if !origins.is_empty() {
         host["typed_per_filter_config"] = json!({"envoy.filters.http.cors": cors(origins)});
     }
+
     typed(
         "extensions.filters.network.http_connection_manager.v3.HttpConnectionManager",
         json!({
@@ -233,7 +240,7 @@ fn connections(network: &Network, name: &str, gateway: &GatewaySpec) -> Value {
             "tracing": tracing(network, name),
             "access_log": [access_log()],
             "local_reply_config": {"mappers": problems()},
-            "http_filters": filters,
+            "http_filters": http_filters(gateway, origins),
             "route_config": {"name": "edge", "virtual_hosts": [host]},
         }),
     )
@@ -380,11 +387,13 @@ fn routes(gateway: &GatewaySpec) -> Vec<Value> {
     let with = |prefix: &str, name: &str| json!({"prefix": prefix, "query_parameters": [{"name": name, "present_match": true}]});
     let grpc_min_height =
         json!({"prefix": "/bizra.node.v1.", "headers": [{"name": "bizra-min-height", "present_match": true}]});
+
     let route = |path, scope, cluster, deadline| Route { path, scope: Some(scope), cluster, deadline, attempt: None };
     // A failed attempt counts against the node, so no user may be able to make an attempt time out.
     let query =
         |path, cluster, attempt| Route { attempt: Some(attempt), ..route(path, Scope::Read, cluster, DEADLINE) };
     let pages = (!has_public_explorer(gateway)).then_some(Scope::Read);
+
     let routes = [
         Route { scope: pages, ..query(with(EXPLORER, "minHeight"), "read-http", ATTEMPT_WITH_MIN_HEIGHT) },
         Route {
@@ -432,6 +441,7 @@ impl Route {
             route["timeout"] = json!(self.deadline);
             route["retry_policy"] = self.retries();
         }
+
         let mut filters = json!({});
         if let Some((authentication, scope)) = gateway.authentication.as_ref().zip(self.scope) {
             filters["envoy.filters.http.rbac"] = requirement(authentication, scope);
@@ -453,6 +463,7 @@ impl Route {
                 json!({"buffer": {"max_request_bytes": BODY_MAX_BYTES}}),
             );
         }
+
         let mut configuration = json!({
             "match": self.path,
             "route": route,
@@ -602,11 +613,13 @@ fn nodes(name: &str, network: &str, port: u16) -> Value {
     if name == STREAM_CLUSTER {
         options["common_http_protocol_options"] = json!({"max_requests_per_connection": 1});
     }
+
     let http2 = &mut options["explicit_http_config"]["http2_protocol_options"];
     http2["max_concurrent_streams"] = json!(STREAMS_PER_CONNECTION);
     http2["initial_stream_window_size"] = json!(STREAM_WINDOW_BYTES);
     // Clients that do not read must not use up the connection's window, which Envoy refills when half of it is left.
     http2["initial_connection_window_size"] = json!(4 * STREAMS_PER_CONNECTION * STREAM_WINDOW_BYTES);
+
     cluster["lb_policy"] = json!("MAGLEV");
     // Disable panic mode: never route to ejected nodes, even if most are ejected.
     cluster["common_lb_config"] = json!({"healthy_panic_threshold": {"value": 0}});

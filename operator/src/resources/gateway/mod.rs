@@ -2,7 +2,7 @@
 
 pub mod envoy;
 pub mod protection;
-mod surroundings;
+mod supporting;
 mod workloads;
 
 use std::collections::BTreeMap;
@@ -83,12 +83,12 @@ pub fn parts(
 ) -> Result<Parts, serde_json::Error> {
     let Some(gateway) = &network.spec.gateway else { return Ok(Parts::default()) };
     let owner = Owner { network, name, namespace, platform };
-    let config = surroundings::config(&owner, gateway)?;
+    let config = supporting::config(&owner, gateway)?;
     let roles = roles(gateway);
     Ok(Parts {
-        services: surroundings::services(&owner, roles),
-        policies: surroundings::policies(&owner, gateway, roles),
-        budgets: vec![surroundings::budget(&owner)],
+        services: supporting::services(&owner, roles),
+        policies: supporting::policies(&owner, gateway, roles),
+        budgets: vec![supporting::budget(&owner)],
         deployments: workloads::deployments(&owner, gateway, &config, roles, running),
         autoscalers: workloads::autoscaler(&owner, gateway).into_iter().collect(),
         config_maps: vec![config],
@@ -98,7 +98,7 @@ pub fn parts(
 /// Builds only the network policies of [`parts`].
 pub fn policies(network: &Network, name: &str, namespace: &str, platform: Platform) -> Vec<NetworkPolicy> {
     let Some(gateway) = &network.spec.gateway else { return Vec::new() };
-    surroundings::policies(&Owner { network, name, namespace, platform }, gateway, roles(gateway))
+    supporting::policies(&Owner { network, name, namespace, platform }, gateway, roles(gateway))
 }
 
 /// True if the gateway has an autoscaler.

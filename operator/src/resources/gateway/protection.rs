@@ -48,7 +48,9 @@ pub fn is_recorded(network: &Network, object: &ObjectMeta) -> bool {
 /// True if the Deployment's own configuration has every protection. Earlier releases recorded none.
 fn is_configured(network: &Network, deployment: &Deployment, live: &Parts) -> bool {
     let Some(config) = named(&live.config_maps, &deployment.name_any()) else { return false };
-    let (Some(files), Some(template)) = (&config.data, &deployment.spec.template.metadata) else { return false };
+    let Some(files) = &config.data else { return false };
+    let Some(template) = &deployment.spec.template.metadata else { return false };
+
     let provider = format!("\"issuer\": {}", json!(issuer(network)));
     let has = |protection: &str| match protection {
         TLS => files.contains_key(envoy::TLS_FILE),

@@ -23,7 +23,7 @@ use k8s_openapi::{
 use super::{
     Owner, Role,
     envoy::{CONFIG_DIR, FILE, ISSUER_CA_DIR, RATE_LIMIT_PORT, TLS_DIR},
-    surroundings::{LIMITS_FILE, REDIS_PORT},
+    supporting::{LIMITS_FILE, REDIS_PORT},
 };
 use crate::{
     api::{Activity, GatewaySpec, ImageSpec, SecretReference},
@@ -49,6 +49,8 @@ const REDIS_CA_DIR: &str = "/etc/limits/redis";
 const LIMITS_HEALTH_PORT: u16 = 8080;
 /// A terminating pod keeps receiving requests until its removal has propagated.
 const DRAIN_SECONDS: i64 = 5;
+/// The rate-limit service keeps running while one of its pods is down.
+const RATE_LIMIT_REPLICAS: i32 = 2;
 /// CPU utilization, in percent, above which the gateway scales up.
 const BUSY_PERCENT: i32 = 70;
 
@@ -61,25 +63,41 @@ pub(super) fn deployments(
 ) -> Vec<Deployment> {
     let most = gateway.max_replicas.unwrap_or(gateway.replicas).max(gateway.replicas);
     let gateways = running.unwrap_or(gateway.replicas).clamp(gateway.replicas, most);
-    let file = || config_volume("config", names::gateway(owner.name), None);
-    let deployment = |role: &Role| {
-        let (replicas, container, volumes) = match role {
-            Role::Gateway => {
-                let certificate = gateway.tls.as_ref().map(|tls| secret_volume("tls", &tls.secret, &[]));
-                let issuer = issuer_ca(gateway).map(|secret| secret_volume("issuer", secret, &[CA_KEY]));
-                (gateways, envoy(gateway), [Some(file()), certificate, issuer].into_iter().flatten().collect())
-            }
-            Role::RateLimit => {
-                let redis = redis_ca(gateway).map(|secret| secret_volume("redis", secret, &[CA_KEY]));
-                (2, rate_limit(owner, gateway), std::iter::once(file()).chain(redis).collect())
-            }
-            Role::Redis => (1, redis(gateway), Vec::new()),
+
+    let deployment = |&role: &Role| {
+        let replicas = match role {
+            // A hibernated network has no nodes to route to.
+            _ if owner.network.spec.activity == Activity::Hibernated => 0,
+            Role::Gateway => gateways,
+            Role::RateLimit => RATE_LIMIT_REPLICAS,
+            Role::Redis => 1,
         };
-        // A hibernated network has no nodes to route to.
-        let replicas = if owner.network.spec.activity == Activity::Hibernated { 0 } else { replicas };
-        deploy(owner, *role, replicas, config, workload::pod(owner, &gateway.workload, container), volumes)
+        let container = match role {
+            Role::Gateway => envoy(gateway),
+            Role::RateLimit => rate_limit(owner, gateway),
+            Role::Redis => redis(gateway),
+        };
+        let pod = workload::pod(owner, &gateway.workload, container);
+        deploy(owner, role, replicas, config, pod, volumes(owner, gateway, role))
     };
+
     roles.iter().map(deployment).collect()
+}
+
+fn volumes(owner: &Owner<'_>, gateway: &GatewaySpec, role: Role) -> Vec<Volume> {
+    let file = || config_volume("config", names::gateway(owner.name), None);
+    match role {
+        Role::Gateway => {
+            let certificate = gateway.tls.as_ref().map(|tls| secret_volume("tls", &tls.secret, &[]));
+            let issuer = issuer_ca(gateway).map(|secret| secret_volume("issuer", secret, &[CA_KEY]));
+            std::iter::once(file()).chain(certificate).chain(issuer).collect()
+        }
+        Role::RateLimit => {
+            let redis = redis_ca(gateway).map(|secret| secret_volume("redis", secret, &[CA_KEY]));
+            std::iter::once(file()).chain(redis).collect()
+        }
+        Role::Redis => Vec::new(),
+    }
 }
 
 fn issuer_ca(gateway: &GatewaySpec) -> Option<&SecretReference> {
@@ -112,12 +130,13 @@ fn deploy(
         label_selector: Some(LabelSelector { match_labels: Some(selector.clone()), ..LabelSelector::default() }),
         ..TopologySpreadConstraint::default()
     };
-    let read = volumes.iter().any(|volume| volume.config_map.is_some());
+    let reads_config = volumes.iter().any(|volume| volume.config_map.is_some());
     let pod = PodSpec {
         volumes: (!volumes.is_empty()).then_some(volumes),
         topology_spread_constraints: Some(vec![apart("kubernetes.io/hostname"), apart("topology.kubernetes.io/zone")]),
         ..pod
     };
+
     Deployment {
         metadata: owner.metadata(role.name(owner.name)),
         spec: DeploymentSpec {
@@ -133,7 +152,8 @@ fn deploy(
             template: PodTemplateSpec {
                 metadata: Some(owner.pod_metadata(ObjectMeta {
                     labels: Some(selector),
-                    annotations: read.then(|| BTreeMap::from([(labels::REVISION.to_owned(), revision(config))])),
+                    annotations:
+                        reads_config.then(|| BTreeMap::from([(labels::REVISION.to_owned(), revision(config))])),
                     ..ObjectMeta::default()
                 })),
                 spec: Some(pod),
@@ -219,6 +239,7 @@ fn rate_limit(owner: &Owner<'_>, gateway: &GatewaySpec) -> Container {
         // Cache clients that are over their limit, to avoid querying Redis again.
         ("LOCAL_CACHE_SIZE_IN_BYTES", "1048576".to_owned()),
     ];
+
     let external = [
         gateway
             .rate_limit
@@ -233,6 +254,7 @@ fn rate_limit(owner: &Owner<'_>, gateway: &GatewaySpec) -> Container {
         ..mount("config", &format!("{LIMITS_DIR}/{LIMITS_FILE}"), true)
     };
     let ca = redis_ca(gateway).map(|_| mount("redis", REDIS_CA_DIR, true));
+
     Container {
         env: Some(settings.map(variable).into_iter().chain(external.into_iter().flatten()).collect()),
         ports: Some(vec![port("grpc", RATE_LIMIT_PORT)]),

@@ -102,7 +102,9 @@ pub(super) fn keys(authentication: &AuthenticationSpec) -> Value {
     let mut cluster = cluster("keys", host, port, false);
     // By default, Envoy tries only the IPv6 addresses of a host that has any, also on a cluster without IPv6.
     let dns = &mut cluster["cluster_type"]["typed_config"];
-    (dns["dns_lookup_family"], dns["all_addresses_in_single_endpoint"]) = (json!("ALL"), json!(true));
+    dns["dns_lookup_family"] = json!("ALL");
+    dns["all_addresses_in_single_endpoint"] = json!(true);
+
     if is_tls {
         let trusted = match authentication.ca_secret {
             Some(_) => format!("{ISSUER_CA_DIR}/{CA_KEY}"),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::{
     api::{
         core::v1::{ConfigMap, Service, ServicePort, ServiceSpec},
-        networking::v1::{NetworkPolicy, NetworkPolicyEgressRule, NetworkPolicySpec},
+        networking::v1::{NetworkPolicy, NetworkPolicyEgressRule, NetworkPolicyIngressRule, NetworkPolicySpec},
         policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec},
     },
     apimachinery::pkg::{apis::meta::v1::LabelSelector, util::intstr::IntOrString},
@@ -91,40 +91,46 @@ pub(super) fn budget(owner: &Owner<'_>) -> PodDisruptionBudget {
 /// Each component admits only its own clients. Gateways may also fetch the issuer's keys from any address, and the
 /// rate-limit service may reach an external Redis.
 pub(super) fn policies(owner: &Owner<'_>, gateway: &GatewaySpec, roles: &[Role]) -> Vec<NetworkPolicy> {
-    let name = owner.name;
-    let of = |role: Role| vec![rules::pods(role.selector(name))];
-    let to = |role: Role, port: u16| rules::to(Some(of(role)), &[port]);
-    let policy = |role: &Role| {
-        let (ingress, egress): (Vec<_>, Vec<NetworkPolicyEgressRule>) = match role {
-            Role::Gateway => {
-                let own = [rules::clients(owner.network), rules::monitoring(owner.network)];
-                let nodes = rules::to(
-                    Some(vec![rules::pods(service::backends(owner.network, name))]),
-                    &[bizra_proto::port::GRPC, bizra_proto::port::HTTP],
-                );
-                let keys = gateway
-                    .authentication
-                    .as_ref()
-                    .map(|issuer| rules::to(None, &[Endpoint::of(&issuer.jwks_uri).port]));
-                let egress = [Some(nodes), Some(to(Role::RateLimit, RATE_LIMIT_PORT)), keys];
-                (own.into_iter().flatten().collect(), egress.into_iter().flatten().collect())
-            }
-            Role::RateLimit => {
-                let redis = match &gateway.rate_limit.redis_address {
-                    Some(address) => rules::to(None, &[Endpoint::of(address).port]),
-                    None => to(Role::Redis, REDIS_PORT),
-                };
-                (vec![rules::from(Some(of(Role::Gateway)), &[RATE_LIMIT_PORT])], vec![redis])
-            }
-            Role::Redis => (vec![rules::from(Some(of(Role::RateLimit)), &[REDIS_PORT])], Vec::new()),
-        };
-        let spec = NetworkPolicySpec {
-            pod_selector: Some(rules::selector(role.selector(name))),
-            policy_types: Some(vec!["Ingress".to_owned(), "Egress".to_owned()]),
-            ingress: Some(ingress),
-            egress: Some(egress.into_iter().chain([rules::resolvers()]).collect()),
-        };
-        NetworkPolicy { metadata: owner.metadata(role.name(name)), spec: Some(spec) }
+    roles.iter().map(|&role| policy(owner, gateway, role)).collect()
+}
+
+fn policy(owner: &Owner<'_>, gateway: &GatewaySpec, role: Role) -> NetworkPolicy {
+    let spec = NetworkPolicySpec {
+        pod_selector: Some(rules::selector(role.selector(owner.name))),
+        policy_types: Some(vec!["Ingress".to_owned(), "Egress".to_owned()]),
+        ingress: Some(ingress(owner, role)),
+        egress: Some(egress(owner, gateway, role)),
     };
-    roles.iter().map(policy).collect()
+    NetworkPolicy { metadata: owner.metadata(role.name(owner.name)), spec: Some(spec) }
+}
+
+fn ingress(owner: &Owner<'_>, role: Role) -> Vec<NetworkPolicyIngressRule> {
+    let from = |caller: Role, port: u16| rules::from(Some(vec![rules::pods(caller.selector(owner.name))]), &[port]);
+    match role {
+        Role::Gateway => rules::clients(owner.network).into_iter().chain(rules::monitoring(owner.network)).collect(),
+        Role::RateLimit => vec![from(Role::Gateway, RATE_LIMIT_PORT)],
+        Role::Redis => vec![from(Role::RateLimit, REDIS_PORT)],
+    }
+}
+
+fn egress(owner: &Owner<'_>, gateway: &GatewaySpec, role: Role) -> Vec<NetworkPolicyEgressRule> {
+    let to = |callee: Role, port: u16| rules::to(Some(vec![rules::pods(callee.selector(owner.name))]), &[port]);
+    let to_external = |address: &str| rules::to(None, &[Endpoint::of(address).port]);
+
+    let mut egress = Vec::new();
+    match role {
+        Role::Gateway => {
+            let nodes = vec![rules::pods(service::backends(owner.network, owner.name))];
+            egress.push(rules::to(Some(nodes), &[bizra_proto::port::GRPC, bizra_proto::port::HTTP]));
+            egress.push(to(Role::RateLimit, RATE_LIMIT_PORT));
+            egress.extend(gateway.authentication.as_ref().map(|issuer| to_external(&issuer.jwks_uri)));
+        }
+        Role::RateLimit => match &gateway.rate_limit.redis_address {
+            Some(address) => egress.push(to_external(address)),
+            None => egress.push(to(Role::Redis, REDIS_PORT)),
+        },
+        Role::Redis => {}
+    }
+    egress.push(rules::resolvers());
+    egress
 }
