@@ -26,6 +26,9 @@ use crate::{
     server::{Health, router},
 };
 
+/// Maximum number of concurrent status requests to nodes.
+const PROBE_CONCURRENCY: usize = 32;
+
 const EXAMPLES: &str = "\
 Examples:
   bizra-operator run --namespaces team-a,team-b   # Manage the networks in two namespaces
@@ -196,6 +199,7 @@ async fn run(arguments: RunArguments) -> Result<(), Failure> {
     // A rejected write is planned again instead of being retried.
     config.default_retry = false;
     let client = Client::try_from(config.clone())?;
+
     let metrics = Metrics::new()?;
     let health = Health::new(metrics.clone());
     let listener = tokio::net::TcpListener::bind(on_this_host(arguments.http_addr)).await?;
@@ -221,6 +225,7 @@ async fn lead(
         (None, Some(_)) => default_image::of_pod(&client, &arguments.operator_namespace, &arguments.identity).await?,
         (None, None) => default_image::DEVELOPMENT.to_owned(),
     };
+
     let begin = async {
         wait_for_kinds(&client, &arguments.namespaces).await;
         wait_for_fields(&client, &metrics, &health).await?;
@@ -242,36 +247,17 @@ async fn lead(
     metrics.leader.set(1);
     tracing::info!(identity = %arguments.identity, "leading");
 
-    let settings = Settings {
-        operator_namespace: arguments.operator_namespace,
-        default_image: parse_image(&node_image),
-        default_pull_secrets: arguments
-            .default_image_pull_secrets
-            .iter()
-            .map(|name| name.trim().to_owned())
-            .filter(|name| !name.is_empty())
-            .collect(),
-        status_interval: Duration::from_secs(arguments.status_interval_seconds),
-        namespaces: arguments.namespaces,
-        concurrency: arguments.concurrency,
-        owner_seed_recipients: arguments.owner_seed_recipients,
-        platform: Platform {
-            gives_ids: arguments.pod_ids == PodIds::Platform,
-            is_ipv6: arguments.pod_ip.is_some_and(|address| address.is_ipv6()),
-        },
-        healing: HealingLimits {
-            stuck_after: SignedDuration::from_secs(i64::from(arguments.stuck_after_seconds)),
-            cool_down: SignedDuration::from_secs(i64::from(arguments.repair_cool_down_seconds)),
-        },
-    };
     let polling = PollSettings {
         interval: Duration::from_secs(arguments.probe_interval_seconds),
         timeout: Duration::from_secs(arguments.probe_timeout_seconds),
-        concurrency: 32,
+        concurrency: PROBE_CONCURRENCY,
     };
+    let settings = arguments.settings(&node_image);
+
     let Some((mut leadership, tenure)) = leadership else {
         return Ok(operate(client, &arguments.identity, settings, polling, metrics, stop_signal()).await?);
     };
+
     let client = tenure.fence(client);
     let operating = operate(client, &arguments.identity, settings, polling, metrics, stop_signal());
     let lost = tokio::select! {
@@ -283,6 +269,30 @@ async fn lead(
     };
     // Another replica may already have taken over the work in progress, so the process exits.
     Err(lost.into())
+}
+
+impl RunArguments {
+    /// The settings of the controllers.
+    fn settings(&self, node_image: &str) -> Settings {
+        let pull_secrets = self.default_image_pull_secrets.iter().map(|name| name.trim().to_owned());
+        Settings {
+            operator_namespace: self.operator_namespace.clone(),
+            default_image: parse_image(node_image),
+            default_pull_secrets: pull_secrets.filter(|name| !name.is_empty()).collect(),
+            status_interval: Duration::from_secs(self.status_interval_seconds),
+            namespaces: self.namespaces.clone(),
+            concurrency: self.concurrency,
+            owner_seed_recipients: self.owner_seed_recipients.clone(),
+            platform: Platform {
+                gives_ids: self.pod_ids == PodIds::Platform,
+                is_ipv6: self.pod_ip.is_some_and(|address| address.is_ipv6()),
+            },
+            healing: HealingLimits {
+                stuck_after: SignedDuration::from_secs(i64::from(self.stuck_after_seconds)),
+                cool_down: SignedDuration::from_secs(i64::from(self.repair_cool_down_seconds)),
+            },
+        }
+    }
 }
 
 async fn wait_for_kinds(client: &Client, namespaces: &[String]) {
@@ -311,6 +321,7 @@ async fn wait_for_fields(client: &Client, metrics: &Metrics, health: &Health) ->
         if unknown.is_empty() {
             return Ok(());
         }
+
         let what = format!(
             "the CRDs are older than this operator and lack {}; apply the CRDs of this version: kubectl apply --server-side -k crds",
             unknown.join(", ")

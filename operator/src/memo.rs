@@ -27,9 +27,11 @@ impl<T: Clone> Memo<T> {
             digest.update(input);
         }
         let key = digest.finalize().into();
+
         if let Some(known) = self.known.lock().unwrap_or_else(PoisonError::into_inner).get(&key) {
             return Ok(known.clone());
         }
+
         let result = work()?;
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if known.len() >= self.results_max {

@@ -48,95 +48,56 @@ impl Metrics {
     /// Registers all metrics.
     pub fn new() -> Result<Self, prometheus::Error> {
         let registry = Registry::of_process()?;
+        let counter = |name: &str, help: &str, labels: &[&str]| {
+            register(&registry, IntCounterVec::new(Opts::new(name, help), labels)?)
+        };
+        let gauge = |name: &str, help: &str, labels: &[&str]| {
+            register(&registry, IntGaugeVec::new(Opts::new(name, help), labels)?)
+        };
+        let duration_by_kind =
+            |name: &str, help: &str| register(&registry, HistogramVec::new(seconds(name, help)?, &["kind"])?);
+
         let metrics = Self {
-            reconciliations: register(
-                &registry,
-                IntCounterVec::new(
-                    Opts::new("bizra_operator_reconciliations_total", "Completed reconciles, by kind and outcome."),
-                    &["kind", "outcome"],
-                )?,
+            reconciliations: counter(
+                "bizra_operator_reconciliations_total",
+                "Completed reconciles, by kind and outcome.",
+                &["kind", "outcome"],
             )?,
-            reconcile_seconds: register(
-                &registry,
-                HistogramVec::new(seconds("bizra_operator_reconcile_seconds", "Duration of a reconcile.")?, &["kind"])?,
+            reconcile_seconds: duration_by_kind("bizra_operator_reconcile_seconds", "Duration of a reconcile.")?,
+            queue_seconds: duration_by_kind(
+                "bizra_operator_queue_seconds",
+                "Time that a due object waited for a worker.",
             )?,
-            queue_seconds: register(
-                &registry,
-                HistogramVec::new(
-                    seconds("bizra_operator_queue_seconds", "Time that a due object waited for a worker.")?,
-                    &["kind"],
-                )?,
+            queue_depth: gauge(
+                "bizra_operator_queue_depth",
+                "Objects that are due and waiting for a worker.",
+                &["kind"],
             )?,
-            queue_depth: register(
-                &registry,
-                IntGaugeVec::new(
-                    Opts::new("bizra_operator_queue_depth", "Objects that are due and waiting for a worker."),
-                    &["kind"],
-                )?,
+            cached_objects: gauge("bizra_operator_cached_objects", "Objects in the caches.", &["kind"])?,
+            cache_reads: counter(
+                "bizra_operator_reads_total",
+                "Controller reads, by source: a cache or the API server.",
+                &["source"],
             )?,
-            cached_objects: register(
-                &registry,
-                IntGaugeVec::new(Opts::new("bizra_operator_cached_objects", "Objects in the caches."), &["kind"])?,
+            api_calls: counter(
+                "bizra_operator_api_calls_total",
+                "Requests to the API server.",
+                &["verb", "resource", "result"],
             )?,
-            cache_reads: register(
-                &registry,
-                IntCounterVec::new(
-                    Opts::new("bizra_operator_reads_total", "Controller reads, by source: a cache or the API server."),
-                    &["source"],
-                )?,
+            writes: counter("bizra_operator_writes_total", "Writes to the API server.", &["verb", "result"])?,
+            probes: counter(
+                "bizra_operator_probes_total",
+                "Status requests to the admin ports of nodes.",
+                &["result"],
             )?,
-            api_calls: register(
-                &registry,
-                IntCounterVec::new(
-                    Opts::new("bizra_operator_api_calls_total", "Requests to the API server."),
-                    &["verb", "resource", "result"],
-                )?,
+            permits: counter("bizra_operator_permits_total", "Evictions for planned changes.", &["result"])?,
+            repairs: counter("bizra_operator_repairs_total", "Pods replaced for a repair.", &["cause", "action"])?,
+            node_faults: counter(
+                "bizra_operator_troubles_total",
+                "Node faults, counted when they begin.",
+                &["reason"],
             )?,
-            writes: register(
-                &registry,
-                IntCounterVec::new(
-                    Opts::new("bizra_operator_writes_total", "Writes to the API server."),
-                    &["verb", "result"],
-                )?,
-            )?,
-            probes: register(
-                &registry,
-                IntCounterVec::new(
-                    Opts::new("bizra_operator_probes_total", "Status requests to the admin ports of nodes."),
-                    &["result"],
-                )?,
-            )?,
-            permits: register(
-                &registry,
-                IntCounterVec::new(
-                    Opts::new("bizra_operator_permits_total", "Evictions for planned changes."),
-                    &["result"],
-                )?,
-            )?,
-            repairs: register(
-                &registry,
-                IntCounterVec::new(
-                    Opts::new("bizra_operator_repairs_total", "Pods replaced for a repair."),
-                    &["cause", "action"],
-                )?,
-            )?,
-            node_faults: register(
-                &registry,
-                IntCounterVec::new(
-                    Opts::new("bizra_operator_troubles_total", "Node faults, counted when they begin."),
-                    &["reason"],
-                )?,
-            )?,
-            active_faults: register(
-                &registry,
-                IntGaugeVec::new(
-                    Opts::new(
-                        "bizra_operator_trouble",
-                        "1 while a condition of an object reports a fault: QuorumSafe, GatewayReady or ProjectionsReady is false, or Stalled, Degraded or JailedValidator is true.",
-                    ),
-                    &["namespace", "kind", "name", "condition", "reason"],
-                )?,
-            )?,
+            active_faults: register(&registry, active_faults()?)?,
             backup_age: register(&registry, backup_age()?)?,
             definitions_current: register(
                 &registry,
@@ -164,6 +125,12 @@ impl Metrics {
     pub fn table(&self) -> String {
         self.registry.table()
     }
+}
+
+fn active_faults() -> Result<IntGaugeVec, prometheus::Error> {
+    let help = "1 while a condition of an object reports a fault: QuorumSafe, GatewayReady or ProjectionsReady is false, \
+                or Stalled, Degraded or JailedValidator is true.";
+    IntGaugeVec::new(Opts::new("bizra_operator_trouble", help), &["namespace", "kind", "name", "condition", "reason"])
 }
 
 fn backup_age() -> Result<IntGaugeVec, prometheus::Error> {

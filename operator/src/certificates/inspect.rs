@@ -40,7 +40,9 @@ fn parse(pem: &str) -> Option<CertificateFacts> {
     let (_, pem) = parse_x509_pem(pem.as_bytes()).ok()?;
     let certificate = pem.parse_x509().ok()?;
     let validity = certificate.validity();
-    let (mut key_identifier, mut authority_key_identifier) = (Vec::new(), Vec::new());
+
+    let mut key_identifier = Vec::new();
+    let mut authority_key_identifier = Vec::new();
     for extension in certificate.extensions() {
         match extension.parsed_extension() {
             ParsedExtension::SubjectKeyIdentifier(identifier) => key_identifier = identifier.0.to_vec(),
@@ -51,6 +53,7 @@ fn parse(pem: &str) -> Option<CertificateFacts> {
             _ => {}
         }
     }
+
     Some(CertificateFacts {
         public_key: certificate.public_key().subject_public_key.data.to_vec(),
         not_before: u64::try_from(validity.not_before.timestamp()).ok()?,

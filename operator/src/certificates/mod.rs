@@ -225,11 +225,14 @@ fn leaf(name: &str, now: u64, validity_time: Duration, public_key: &[u8]) -> Cer
     parameters.is_ca = IsCa::ExplicitNoCa;
     parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     parameters.use_authority_key_identifier_extension = true;
+
     // An issuer must not reuse a serial number, so it is derived from the key and the time.
     let mut serial: [u8; 16] = [0; 16];
     let digest = Sha256::new().chain_update(public_key).chain_update(now.to_be_bytes()).finalize();
     serial.iter_mut().zip(digest).for_each(|(byte, random)| *byte = random);
+    // The number must be positive, and its encoding must not begin with a zero byte.
     serial[0] = serial[0] & 0x7f | 0x40;
+
     parameters.serial_number = Some(SerialNumber::from_slice(&serial));
     parameters
 }

@@ -118,6 +118,7 @@ impl Chain {
         // With an unknown protocol version, the operator cannot verify links but still knows the genesis validators.
         let trusted = TrustedEpoch::genesis(rules, genesis.time_milliseconds, members.clone()).ok();
         let genesis = Arc::new(Validators { epoch: 0, members, trusted, block: None });
+
         let position = match resume_point.filter(|resume_point| resume_point.epoch > 0) {
             Some(resume_point) => Position::Resuming { resume_point, first_failure_at: None },
             None => Position::At(Arc::clone(&genesis)),
@@ -175,28 +176,30 @@ impl Chain {
             // Another node was faster.
             return true;
         }
+
         // Verify without holding the lock, because it takes milliseconds.
-        let next = trusted.advance(&link, verify);
-        next.map(|next| {
-            let block = next.below_digest();
-            self.advance_to(Validators::proven(next, Some(block)));
-        })
-        .is_ok()
+        let Ok(next) = trusted.advance(&link, verify) else { return false };
+        let block = next.below_digest();
+        self.advance_to(Validators::proven(next, Some(block)));
+        true
     }
 
     /// Accepts a link to the set of this resume point, which is trusted, so the link's signatures do not matter. If it
     /// has no block, a Byzantine node can forge one. No further link then verifies, and the next set comes from
     /// witnesses.
     fn anchor_at(&self, resume_point: ResumePoint, link: Link) -> bool {
-        let (epoch, digest) = (link.block.epoch.next(), link.block.digest());
+        let epoch = link.block.epoch.next();
+        let digest = link.block.digest();
         let is_match = epoch.0 == resume_point.epoch
             && validators_hash(epoch, &link.next) == resume_point.hash
             && resume_point.block.is_none_or(|block| block == digest);
         if !is_match {
             return false;
         }
-        let trusted = TrustedEpoch::anchor(self.rules, digest, link.block, link.next);
-        trusted.map(|trusted| self.advance_to(Validators::proven(trusted, resume_point.block))).is_ok()
+
+        let Ok(trusted) = TrustedEpoch::anchor(self.rules, digest, link.block, link.next) else { return false };
+        self.advance_to(Validators::proven(trusted, resume_point.block));
+        true
     }
 
     fn advance_to(&self, validators: Validators) {
@@ -239,16 +242,20 @@ impl Chain {
             }
             return;
         }
-        let (Some(current), Some(witness)) = (self.validators(), witness) else { return };
+
+        let Some(current) = self.validators() else { return };
+        let Some(witness) = witness else { return };
         if epoch <= current.epoch || current.power(&witness).is_none() {
             return;
         }
+
         let mut witness_reports = self.witness_reports.lock().unwrap_or_else(PoisonError::into_inner);
         let report = WitnessReport { epoch, members };
         witness_reports.insert(witness, report.clone());
         let same = witness_reports.iter().filter(|(_, reported)| **reported == report);
         let power = same.filter_map(|(key, _)| current.power(key)).fold(0, u64::saturating_add);
         drop(witness_reports);
+
         if Thresholds::of(current.total()).includes_honest(power) {
             self.advance_to(Validators::reported(report.epoch, report.members));
         }
@@ -258,7 +265,8 @@ impl Chain {
 /// The members that a genesis or a restart document lists.
 fn appointed(validators: &[GenesisValidator]) -> Vec<Member> {
     let member = |validator: &GenesisValidator| {
-        let (key, power) = (PublicKey(decode_hex(&validator.public_key)?), Power(validator.power()?));
+        let key = PublicKey(decode_hex(&validator.public_key)?);
+        let power = Power(validator.power()?);
         Some(Member { key, power, reputation: Reputation::FULL })
     };
     validators.iter().filter_map(member).collect()

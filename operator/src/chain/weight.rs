@@ -33,6 +33,7 @@ pub fn weigh(reported: &mut NodeStatus, validators: Option<&Validators>, holder:
         Some((power, validators.total()))
     });
     (reported.power, reported.total_power) = known.unwrap_or_default();
+
     for node in reported.peering.iter_mut().flat_map(|peering| &mut peering.nodes) {
         node.power = validators.zip(decode_hex(&node.public_key)).and_then(|(set, key)| set.power(&key)).unwrap_or(0);
     }

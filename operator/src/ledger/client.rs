@@ -140,6 +140,7 @@ impl Ledger {
                 (voter.name.as_str(), response)
             })
             .collect();
+
         while let Some((node, response)) = submissions.next().await {
             let rejection = match response {
                 Ok(Ok(response)) => response.into_inner().admissions.into_iter().map(|one| one.rejection).collect(),
@@ -192,15 +193,18 @@ async fn query_owner(channel: Channel, query: OwnerQuery<'_>, height: u64) -> Re
     let address = query.owner.0.to_vec();
     let account = ledger.get_account(GetAccountRequest { address: address.clone(), height }).await?.into_inner();
     let validator = ledger.get_validator(GetValidatorRequest { owner: address, height }).await?.into_inner();
+
     let mut candidates = BTreeMap::new();
     for &owner in query.candidates {
         let request = GetValidatorRequest { owner: owner.0.to_vec(), height };
         candidates.insert(owner, ledger.get_validator(request).await?.into_inner());
     }
+
     let chain = ledger.get_chain(GetChainRequest {}).await?.into_inner();
     let policy = read_policy(chain.policy.as_ref()).ok_or_else(|| Status::unimplemented("unknown admission mode"))?;
     let capacity = read_capacity(chain.capacity.as_ref()).ok_or_else(|| Status::unimplemented("unknown capacity"))?;
     let genesis_hash = Digest(decode_hex(&chain.genesis_hash).ok_or_else(|| Status::internal("invalid genesis hash"))?);
+
     let set = ledger.get_validator_set(GetValidatorSetRequest { epoch: None }).await?.into_inner();
     let before = match set.epoch.checked_sub(1) {
         Some(epoch) => match ledger.get_validator_set(GetValidatorSetRequest { epoch: Some(epoch) }).await {
@@ -210,23 +214,16 @@ async fn query_owner(channel: Channel, query: OwnerQuery<'_>, height: u64) -> Re
         },
         None => v1::GetValidatorSetResponse::default(),
     };
+
     let receipt = match query.transaction {
+        Some(id) => query_receipt(&mut ledger, id, height).await?,
         None => None,
-        Some(TransactionId(id)) => {
-            let request = GetTransactionRequest { transaction_id: id.to_vec(), wait_milliseconds: 0 };
-            match ledger.get_transaction(request).await {
-                // Other nodes may not have a receipt above this height yet.
-                Ok(found) => found.into_inner().receipt.filter(|receipt| receipt.height <= height),
-                Err(status) if status.code() == Code::NotFound => None,
-                Err(status) => return Err(status),
-            }
-        }
     };
-    let (balance, nonce) = (account.balance, account.nonce);
+
     Ok(OwnerView {
         height,
-        balance,
-        nonce,
+        balance: account.balance,
+        nonce: account.nonce,
         keys,
         genesis_hash,
         validator,
@@ -237,6 +234,21 @@ async fn query_owner(channel: Channel, query: OwnerQuery<'_>, height: u64) -> Re
         capacity,
         candidates,
     })
+}
+
+/// The receipt of a transaction that was finalized at or below this height.
+async fn query_receipt(
+    ledger: &mut LedgerClient<Channel>,
+    id: TransactionId,
+    height: u64,
+) -> Result<Option<v1::Receipt>, Status> {
+    let request = GetTransactionRequest { transaction_id: id.0.to_vec(), wait_milliseconds: 0 };
+    match ledger.get_transaction(request).await {
+        // Other nodes may not have a receipt above this height yet.
+        Ok(found) => Ok(found.into_inner().receipt.filter(|receipt| receipt.height <= height)),
+        Err(status) if status.code() == Code::NotFound => Ok(None),
+        Err(status) => Err(status),
+    }
 }
 
 async fn query_keys(channel: Channel, owner: Address, height: u64) -> Result<Option<KeyList>, Status> {

@@ -47,8 +47,10 @@ impl OwnerKey {
 
     /// Reads the entry of this name, which has one key per line. Without an address, a single key is its own account.
     pub fn read(secret: &Secret, name: &str) -> Result<Self, OwnerKeyError> {
-        let (text, entry) = (text_of(secret, name)?, Self::address_entry(name));
+        let text = text_of(secret, name)?;
+        let entry = Self::address_entry(name);
         let malformed = || OwnerKeyError::Malformed(name.to_owned());
+
         // Growing the vector would leave copies of the keys in memory.
         let mut owner = Self { address: Address([0; 32]), keys: Vec::with_capacity(KEYS_MAX) };
         for line in text.split_whitespace() {
@@ -61,6 +63,7 @@ impl OwnerKey {
                 owner.keys.insert(index, key);
             }
         }
+
         owner.address = match (text_of(secret, &entry), &owner.keys[..]) {
             (_, []) => return Err(malformed()),
             (Err(OwnerKeyError::Missing(_)), [only]) => public(only),

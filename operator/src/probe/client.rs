@@ -75,6 +75,7 @@ impl SharedTls {
         if let Some((config, renew_at)) = current.as_ref().filter(|(_, renew_at)| now < *renew_at) {
             return Ok((Arc::clone(config), *renew_at));
         }
+
         let client = trust.client.client(now)?;
         let mut roots = RootCertStore::empty();
         for root in &trust.roots {
@@ -89,6 +90,7 @@ impl SharedTls {
         config.alpn_protocols = vec![b"h2".to_vec()];
         // Nodes issue no session tickets.
         config.resumption = Resumption::disabled();
+
         let config = Arc::new(config);
         *current = Some((Arc::clone(&config), client.renew_at));
         Ok((config, client.renew_at))
@@ -129,7 +131,9 @@ impl Service<Uri> for Connector {
     }
 
     fn call(&mut self, _: Uri) -> Self::Future {
-        let (address, name, config) = (self.address, self.name.clone(), Arc::clone(&self.config));
+        let address = self.address;
+        let name = self.name.clone();
+        let config = Arc::clone(&self.config);
         Box::pin(async move {
             let socket = TcpStream::connect(address).await?;
             socket.set_nodelay(true)?;

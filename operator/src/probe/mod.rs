@@ -145,7 +145,8 @@ impl Entry {
         };
         let pace = if self.reported.status().zip(validators).is_some_and(has_no_power) { wanted } else { Pace::Usual };
         if pace != self.pace {
-            (self.pace, self.known_since) = (pace, Instant::now());
+            self.pace = pace;
+            self.known_since = Instant::now();
         }
     }
 }
@@ -185,8 +186,13 @@ pub struct Probes {
 impl Probes {
     /// Creates an empty set. Responses stay valid for `freshness`.
     pub fn new(freshness: Duration) -> Self {
-        let (entries, trusts, chains) = (Mutex::default(), Mutex::default(), Mutex::default());
-        Self { entries, trusts, chains, freshness, newcomer: Notify::new() }
+        Self {
+            entries: Mutex::default(),
+            trusts: Mutex::default(),
+            chains: Mutex::default(),
+            freshness,
+            newcomer: Notify::new(),
+        }
     }
 
     /// Starts polling a node. Does nothing if the same pod at the same address is already polled.
@@ -234,7 +240,8 @@ impl Probes {
         match entries.get(key) {
             Some(entry) if entry.target.pod_uid == pod_uid => {
                 let freshness = self.freshness.max(entry.pace.round(entries.len()) * FRESHNESS_ROUNDS);
-                if entry.polled_at.map_or(entry.known_since, |at| at.max(entry.known_since)).elapsed() > freshness {
+                let fresh_at = entry.polled_at.map_or(entry.known_since, |at| at.max(entry.known_since));
+                if fresh_at.elapsed() > freshness {
                     ReportedStatus::Unknown("there is no recent response".to_owned())
                 } else {
                     entry.reported.clone()
@@ -295,6 +302,7 @@ impl Probes {
         let trusted = Trusted { trust, tls: client::SharedTls::default() };
         trusts.insert(network_uid.to_owned(), Arc::new(trusted));
         drop(trusts);
+
         // Existing connections still use the certificates that they were created with.
         let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         for entry in entries.values_mut().filter(|entry| entry.target.network_uid == network_uid) {
@@ -345,14 +353,9 @@ impl Probes {
     ) -> ReportedStatus {
         let ReportedStatus::Status(mut polled) = reported else { return reported };
         let validators = self.chain(&target.network_uid).and_then(|chain| chain.validators());
+
         weigh(&mut polled, validators.as_deref(), |key| {
-            let namespace = entries.range((node.0.clone(), String::new())..).take_while(|(other, _)| other.0 == node.0);
-            let others = namespace.filter(|(other, entry)| {
-                entry.proof.is_some_and(|proof| proof.key == *key)
-                    && entry.target.network_uid == target.network_uid
-                    && *other != node
-            });
-            let first = others.filter_map(|(_, entry)| entry.proof).min();
+            let first = first_other_proof(entries, node, target, key);
             match (proof.filter(|proof| proof.key == *key), first) {
                 (Some(own), Some(first)) if first < own => KeyHolder::Another,
                 (Some(_), _) => KeyHolder::Itself,
@@ -379,7 +382,8 @@ impl Probes {
 
     fn probe_for(&self, key: &NodeKey, entry: &Entry, keep: Keep) -> Option<ProbeRequest> {
         let trusted = self.trusted(&entry.target.network_uid)?;
-        let (target, connection) = (entry.target.clone(), entry.connection.clone());
+        let target = entry.target.clone();
+        let connection = entry.connection.clone();
         let chain = self.chain(&target.network_uid);
         Some(ProbeRequest { key: key.clone(), target, trusted, chain, proof: entry.proof, connection, keep })
     }
@@ -392,10 +396,12 @@ impl Probes {
         for (network_uid, chain) in self.chains.lock().unwrap_or_else(PoisonError::into_inner).iter() {
             sets.extend(chain.validators().map(|validators| (network_uid.clone(), validators)));
         }
+
         let has_changed = |uid: &String| sets.get(uid).map(Arc::as_ptr) != reviewed.get(uid).map(Arc::as_ptr);
         if !sets.keys().chain(reviewed.keys()).any(has_changed) {
             return;
         }
+
         for entry in
             entries.values_mut().filter(|entry| entry.pace == Pace::Rare && has_changed(&entry.target.network_uid))
         {
@@ -408,8 +414,12 @@ impl Probes {
     /// ago, oldest first. Rarely polled nodes come last and get their share of that limit.
     fn due_probes(&self, interval: Duration, others_max: usize) -> Vec<ProbeRequest> {
         let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut newcomers, mut usual, mut rare) = (Vec::new(), Vec::new(), Vec::new());
-        let (now, mut validators) = (Instant::now(), 0);
+        let now = Instant::now();
+
+        let mut newcomers = Vec::new();
+        let mut usual = Vec::new();
+        let mut rare = Vec::new();
+        let mut validators = 0;
         for (key, entry) in entries.iter() {
             validators += usize::from(entry.proof.is_some());
             let is_within_limit =
@@ -422,6 +432,7 @@ impl Probes {
             };
             list.push((entry.polled_at, key, entry, if is_within_limit { Keep::Yes } else { Keep::No }));
         }
+
         usual.sort_unstable_by_key(|(at, ..)| *at);
         let share = (others_max * RARE_REQUESTS_PER_SECOND).div_ceil(REQUESTS_PER_SECOND);
         if rare.len() > share {
@@ -430,6 +441,7 @@ impl Probes {
         }
         rare.sort_unstable_by_key(|(at, ..)| *at);
         usual.truncate(others_max - rare.len());
+
         let chosen = newcomers.into_iter().chain(usual).chain(rare);
         chosen.filter_map(|(_, key, entry, keep)| self.probe_for(key, entry, keep)).collect()
     }
@@ -440,6 +452,7 @@ impl Probes {
         let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         let reported = self.weighed(&entries, key, target, proof, reported);
         let Some(entry) = entries.get_mut(key).filter(|entry| entry.target == *target) else { return false };
+
         let changed = significance(&entry.reported) != significance(&reported);
         if let ReportedStatus::Status(polled) = &reported {
             let now = Progress::of(polled);
@@ -448,12 +461,30 @@ impl Probes {
                 entry.progressed_at = Instant::now();
             }
         }
+
         entry.reported = reported;
         entry.proof = proof;
         entry.polled_at = Some(Instant::now());
         entry.connection = connection;
         changed
     }
+}
+
+/// The earliest proof of this key by another node of the same network.
+fn first_other_proof(
+    entries: &BTreeMap<NodeKey, Entry>,
+    node: &NodeKey,
+    target: &ProbeTarget,
+    key: &[u8; 32],
+) -> Option<Proof> {
+    let (namespace, _) = node;
+    entries
+        .range((namespace.clone(), String::new())..)
+        .take_while(|(other, _)| other.0 == *namespace)
+        .filter(|(other, entry)| entry.target.network_uid == target.network_uid && *other != node)
+        .filter_map(|(_, entry)| entry.proof)
+        .filter(|proof| proof.key == *key)
+        .min()
 }
 
 /// A request to a node, with everything needed to send it.

@@ -42,6 +42,7 @@ pub async fn poll_forever(
     let mut ticks = tokio::time::interval(tick);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut reviewed = BTreeMap::new();
+
     loop {
         let others_max = tokio::select! {
             _ = ticks.tick() => {
@@ -50,24 +51,33 @@ pub async fn poll_forever(
             }
             () = probes.newcomer() => 0,
         };
+
         // Treat nodes that become due before the next tick as due now.
         let interval = settings.interval.saturating_sub(tick / 2);
         stream::iter(probes.due_probes(interval, others_max))
             .for_each_concurrent(settings.concurrency, |probe| {
-                let (probes, counter, changed) = (&probes, &counter, &changed);
-                async move {
-                    let mut response = send(&probe, settings.timeout).await;
-                    let result =
-                        if matches!(response.reported, ReportedStatus::Status(_)) { "answered" } else { "silent" };
-                    counter.with_label_values(&[result]).inc();
-                    response.connection = response.connection.filter(|_| probe.keep == Keep::Yes);
-                    if probes.record(&probe.key, &probe.target, response) {
-                        // A full queue means that the controllers are behind. They will reconcile the node anyway.
-                        let _ = changed.try_send(probe.key);
-                    }
-                }
+                poll_one(&probes, probe, settings.timeout, &counter, &changed)
             })
             .await;
+    }
+}
+
+/// Polls one node and records its response.
+async fn poll_one(
+    probes: &Probes,
+    probe: ProbeRequest,
+    timeout: Duration,
+    counter: &IntCounterVec,
+    changed: &mpsc::Sender<NodeKey>,
+) {
+    let mut response = send(&probe, timeout).await;
+    let result = if matches!(response.reported, ReportedStatus::Status(_)) { "answered" } else { "silent" };
+    counter.with_label_values(&[result]).inc();
+
+    response.connection = response.connection.filter(|_| probe.keep == Keep::Yes);
+    if probes.record(&probe.key, &probe.target, response) {
+        // A full queue means that the controllers are behind. They will reconcile the node anyway.
+        let _ = changed.try_send(probe.key);
     }
 }
 

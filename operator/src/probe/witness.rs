@@ -38,6 +38,7 @@ pub(super) async fn examine(
     let outcome = tokio::time::timeout_at(deadline, follow(chain, channel, status.epoch)).await;
     let proof = prove(probe, channel, status, chain);
     let proof = tokio::time::timeout_at(deadline, proof).await.unwrap_or(probe.proof);
+
     if matches!(outcome, Ok(Ok(LinkOutcome::Missing))) {
         let response =
             tokio::time::timeout_at(deadline, fetch_validator_set(chain, channel, status.epoch, proof)).await;
@@ -80,10 +81,12 @@ async fn prove(probe: &ProbeRequest, channel: &Channel, status: &NodeStatus, cha
     if let Some(proof) = probe.proof.filter(|proof| proof.key == key) {
         return Some(proof);
     }
+
     let signs = !matches!(status.signing_state(), SigningState::Fenced | SigningState::Refused);
     if chain.validators()?.power(&key).is_none() || status.sync_state() != SyncState::InSync || !signs {
         return None;
     }
+
     let mut address = [0; 32];
     getrandom::fill(&mut address).ok()?;
     match ledger::prove_key(&probe.key.1, channel.clone(), Address(address)).await {
@@ -107,6 +110,7 @@ async fn fetch_validator_set(
     if awaited_set.is_none() && proof.is_none() {
         return Ok(());
     }
+
     let epoch = awaited_set.map_or(reported_epoch, |resume_point| resume_point.epoch);
     let request = GetValidatorSetRequest { epoch: Some(epoch) };
     let response = LedgerClient::new(channel.clone()).get_validator_set(request).await.map(tonic::Response::into_inner);
@@ -115,6 +119,7 @@ async fn fetch_validator_set(
     {
         chain.record_reported_set(proof.map(|proof| proof.key), epoch, &set.members);
     }
+
     if awaited_set.is_some() && chain.awaited_set().is_some() {
         chain.record_missing_set(Instant::now());
     }

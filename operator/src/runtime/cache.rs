@@ -246,6 +246,7 @@ impl<K: Cached> Cache<K> {
         if is_outline || (inner.pending_writes.contains_key(key) && !planted::is(Bug::OwnWritesUnread)) {
             return Lookup::Behind;
         }
+
         let stored = inner.objects.get(key).map(|stored| stored.body.clone());
         match stored {
             Some(body) => {
@@ -339,6 +340,7 @@ impl<K: Cached> Cache<K> {
         inner.writes += 1;
         let write = inner.writes;
         let is_observed = is_observed(inner.open(&key).as_deref(), &pending_write);
+
         match (inner.pending_writes.get_mut(&key), &mut pending_write) {
             // A version that may not be the latest must not mask an unknown outcome.
             (Some(pending), _) if pending.pending_write == PendingWrite::Unknown => {
@@ -365,6 +367,7 @@ impl<K: Cached> Cache<K> {
             }
             _ => {}
         }
+
         if !is_observed {
             inner.pending_writes.insert(key, PendingEntry::new(pending_write, write));
         }
@@ -382,10 +385,12 @@ impl<K: Cached> Cache<K> {
         if inner.pending_writes.get(key).is_some_and(|pending| WriteSequence(pending.write) > before) {
             return;
         }
+
         let write = inner.writes;
         inner.pending_writes.remove(key);
         let cached = inner.open(key);
         let cached = cached.as_deref();
+
         let pending_write = match live {
             // No watch selects this object, so it must be read live every time.
             Some(live) if !selects(K::SELECTOR, live) => PendingWrite::Unknown,
@@ -403,6 +408,7 @@ impl<K: Cached> Cache<K> {
                 PendingWrite::End { uid }
             }
         };
+
         if !is_observed(cached, &pending_write) {
             inner.pending_writes.insert(key.clone(), PendingEntry::new(pending_write, write));
         }
@@ -463,6 +469,7 @@ impl<K: Cached> Inner<K> {
         {
             return None;
         }
+
         self.absences.remove(&key);
         let mut is_own_report = false;
         if let Some(PendingEntry { pending_write, .. }) = self.pending_writes.get(&key) {
@@ -472,6 +479,7 @@ impl<K: Cached> Inner<K> {
                 self.pending_writes.remove(&key);
             }
         }
+
         let object = Arc::new(object);
         if let Some(old) = &old {
             self.leave_network(&key, old);
@@ -489,12 +497,15 @@ impl<K: Cached> Inner<K> {
         self.take(&key);
         let mut stored = Stored { summary: object.summary(), body: Body::of(object), bytes: 0 };
         if let Some(budget) = K::NAMESPACE_BYTES {
-            let (usage, bytes) = (self.usage.entry(key.0.clone()).or_default(), stored.body.bytes());
+            let usage = self.usage.entry(key.0.clone()).or_default();
+            let bytes = stored.body.bytes();
             if usage.bytes + bytes <= budget {
-                (usage.bytes, stored.bytes) = (usage.bytes + bytes, bytes);
+                usage.bytes += bytes;
+                stored.bytes = bytes;
             } else {
                 if usage.outlined.is_empty() {
-                    let (namespace, kind) = (&key.0, K::kind(&()));
+                    let namespace = &key.0;
+                    let kind = K::kind(&());
                     tracing::warn!(namespace, %kind, budget, "the namespace exceeds its cache budget; delete labeled objects that belong to no network");
                 }
                 usage.outlined.insert(key.1.clone());
@@ -523,6 +534,7 @@ impl<K: Cached> Inner<K> {
         if let Some(old) = &old {
             self.leave_network(key, old);
         }
+
         let is_observed = match (self.pending_writes.get(key).map(|pending| &pending.pending_write), version) {
             (Some(PendingWrite::End { .. }), _) => true,
             (Some(PendingWrite::Version { version: own, .. }), Some(version)) => is_at_least(&version, own),

@@ -57,11 +57,13 @@ fn classify(method: &Method, uri: &Uri, headers: &HeaderMap) -> (&'static str, S
     if parts.len() > 2 && parts.first() == Some(&"namespaces") {
         parts.drain(..2);
     }
+
     let resource = match parts.as_slice() {
         [resource, _, part, ..] => format!("{resource}/{part}"),
         [resource, ..] => (*resource).to_owned(),
         [] => String::new(),
     };
+
     let is_watch = uri.query().is_some_and(|query| query.split('&').any(|pair| pair.starts_with("watch=")));
     let is_apply = headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/apply"));
     let verb = match (method, parts.len()) {

@@ -25,7 +25,7 @@ fn covers_quantities(live: &Value, desired: &Value) -> bool {
     let same = |live: &str, desired: &str| {
         live == desired || billionths(live).is_some_and(|live| Some(live) == billionths(desired))
     };
-    let (Some(live), Some(desired)) = (live.as_object(), desired.as_object()) else { return covers(live, desired) };
+    let Some((live, desired)) = live.as_object().zip(desired.as_object()) else { return covers(live, desired) };
     desired.iter().all(|(resource, wanted)| match (live.get(resource), wanted) {
         (Some(Value::String(actual)), Value::String(wanted)) => same(actual, wanted),
         (actual, wanted) => actual == Some(wanted),

@@ -103,6 +103,7 @@ impl Publisher {
         let now = MicroTime(Timestamp::now());
         let namespace = regarding.namespace.clone().unwrap_or_else(|| "default".to_owned());
         let events: Api<Event> = Api::namespaced(self.client.clone(), &namespace);
+
         let series_key = (regarding.uid.clone().unwrap_or_default(), new_event.reason.clone());
         let name = format!("{}.{:x}", regarding.name.as_deref().unwrap_or(labels::MANAGER), now.0.as_nanosecond());
         let again = {
@@ -115,6 +116,7 @@ impl Publisher {
             let patch = json!({"series": series});
             return events.patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await.map(drop);
         }
+
         let event = Event {
             metadata: ObjectMeta { namespace: Some(namespace), name: Some(name), ..ObjectMeta::default() },
             action: Some(new_event.reason.clone()),
@@ -140,10 +142,18 @@ impl Publisher {
 /// The UID of an object and the reason of an event.
 type SeriesKey = (String, String);
 
+/// The repetitions of one event.
+struct Series {
+    /// Name of the first event.
+    name: String,
+    count: i32,
+    last_at: Instant,
+}
+
 /// Recently published events.
 #[derive(Default)]
 struct Recent {
-    events: HashMap<SeriesKey, (String, i32, Instant)>,
+    events: HashMap<SeriesKey, Series>,
     order: VecDeque<SeriesKey>,
 }
 
@@ -151,14 +161,16 @@ impl Recent {
     /// Returns the name and new count of the series that this event continues. Returns `None` for a new event, which is
     /// remembered under `name`.
     fn count(&mut self, series_key: SeriesKey, name: &str, now: Instant) -> Option<(String, i32)> {
-        if let Some((name, count, last)) = self.events.get_mut(&series_key)
-            && now.saturating_duration_since(*last) < SERIES_TIME
+        if let Some(series) = self.events.get_mut(&series_key)
+            && now.saturating_duration_since(series.last_at) < SERIES_TIME
         {
-            *count = count.saturating_add(1);
-            *last = now;
-            return Some((name.clone(), *count));
+            series.count = series.count.saturating_add(1);
+            series.last_at = now;
+            return Some((series.name.clone(), series.count));
         }
-        if self.events.insert(series_key.clone(), (name.to_owned(), 1, now)).is_none() {
+
+        let series = Series { name: name.to_owned(), count: 1, last_at: now };
+        if self.events.insert(series_key.clone(), series).is_none() {
             self.order.push_back(series_key);
         }
         while self.order.len() > REMEMBERED_MAX {

@@ -57,9 +57,11 @@ impl Service<Request<Body>> for Fence {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let (client, tenure) = (self.client.clone(), self.tenure.clone());
+        let client = self.client.clone();
+        let tenure = self.tenure.clone();
         Box::pin(async move {
-            if !matches!(*request.method(), Method::GET | Method::HEAD) && !tenure.lasts() {
+            let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+            if !is_read && !tenure.lasts() {
                 return Err(NotLeading.into());
             }
             // Box the error directly, so that the outer client can find the inner client's error in it.

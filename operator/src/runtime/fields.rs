@@ -18,6 +18,7 @@ pub async fn unknown_fields(
     let Some(path) = definitions.iter().find_map(served) else { return Ok(Vec::new()) };
     let request = Request::get(path).body(Vec::new());
     let served: Value = client.request(request.map_err(kube::Error::HttpError)?).await?;
+
     let mut unknown = Vec::new();
     for definition in definitions {
         let spec = &definition.spec;

@@ -30,11 +30,13 @@ pub async fn follow<K: Cached>(
     let kind = K::kind(&());
     let mut listed = Some(listed);
     let mut streaming = true;
+
     loop {
         let config = watcher::Config::default().page_size(PAGE_SIZE);
         let config = if K::SELECTOR.is_empty() { config } else { config.labels(K::SELECTOR) };
         let config = if streaming { config.streaming_lists() } else { config };
         let mut events = pin!(watcher(api.clone(), config).default_backoff());
+
         let mut listed_now = BTreeSet::new();
         while let Some(event) = events.next().await {
             match event.map(|event| event.modify(Cached::prune)) {

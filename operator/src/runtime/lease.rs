@@ -104,7 +104,9 @@ impl Leadership {
         let (on_acquired, acquired) = oneshot::channel();
         let (on_lost, lost) = oneshot::channel();
         let (release, release_requested) = oneshot::channel();
-        let (namespace, name) = (namespace.to_owned(), name.to_owned());
+        let namespace = namespace.to_owned();
+        let name = name.to_owned();
+
         let work = move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(async {
@@ -124,6 +126,7 @@ impl Leadership {
                 Ok(())
             })
         };
+
         thread::Builder::new().name("lease".to_owned()).spawn(move || {
             if let Err(error) = work() {
                 let _ = on_lost.send(error);
@@ -286,12 +289,14 @@ impl Elector {
                 metadata: ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() },
                 spec: None,
             });
+
             let mut others = holders::read(&lease);
             let is_renewal = others.remove(&self.candidate.identity).is_some();
             self.remove_expired(&mut others);
             if let Some((holder, _)) = others.iter().find(|(_, share)| share.overlaps(&self.candidate.namespaces)) {
                 return Ok(Attempt::Blocked(holder.clone()));
             }
+
             let now = Timestamp::now();
             let spec = lease.spec.get_or_insert_default();
             if !is_renewal {
@@ -303,6 +308,7 @@ impl Elector {
             let share = Share { namespaces: self.candidate.namespaces.clone(), renewal: now.to_string() };
             others.insert(self.candidate.identity.clone(), share);
             holders::write(&mut lease, &others).map_err(kube::Error::SerdeError)?;
+
             let parameters = PostParams::default();
             let written = if exists {
                 self.api.replace(&self.name, &parameters, &lease).await

@@ -59,7 +59,9 @@ fn usage(pod: &Pod, desired: &Pod, resource: &str) -> u128 {
     if matches!(resource, "pods" | "count/pods") {
         return billionths("1").unwrap_or(0);
     }
-    let (Some(spec), Some(desired)) = (&pod.spec, &desired.spec) else { return 0 };
+    let Some(spec) = &pod.spec else { return 0 };
+    let Some(desired) = &desired.spec else { return 0 };
+
     let own = spec.containers.iter().filter(|one| desired.containers.iter().any(|other| other.name == one.name));
     own.filter_map(|container| amount(container, resource)).fold(0, u128::saturating_add)
 }
@@ -71,7 +73,8 @@ pub(super) fn admits_replacement(quotas: &[ResourceQuota], rejection: &str, old:
     let mut applicable = all.iter().filter(|limit| !limit.is_scoped || limit.is_cited(rejection));
     all.iter().any(|limit| limit.is_cited(rejection))
         && applicable.all(|limit| {
-            let (freed, needed) = (usage(old, new, limit.resource), usage(new, new, limit.resource));
+            let freed = usage(old, new, limit.resource);
+            let needed = usage(new, new, limit.resource);
             needed == 0 || limit.used.saturating_sub(freed).saturating_add(needed) <= limit.hard
         })
 }

@@ -206,8 +206,11 @@ impl Write {
 
     /// Evicts `pod` only as it was observed.
     pub fn evict_unchanged(pod: &Pod) -> Self {
-        let (uid, resource_version) = (pod.uid().unwrap_or_default(), pod.resource_version());
-        Self::Evict { target: Target::of(pod), uid, resource_version }
+        Self::Evict {
+            target: Target::of(pod),
+            uid: pod.uid().unwrap_or_default(),
+            resource_version: pod.resource_version(),
+        }
     }
 
     /// Patches a pod. Only the UID is a precondition, because the kubelet updates the status constantly.
@@ -309,6 +312,7 @@ pub async fn execute(client: &Client, write: &Write) -> Result<Done, WriteError>
         serde_json::from_value::<DynamicObject>(manifest.body.clone())
             .map_err(|error| WriteError::Api { what: write.describe(), source: kube::Error::SerdeError(error) })
     };
+
     let result = match write {
         Write::Apply(manifest) => {
             let parameters = PatchParams::apply(labels::MANAGER).force();
@@ -365,6 +369,12 @@ pub async fn execute(client: &Client, write: &Write) -> Result<Done, WriteError>
             evicted.await.map(|_| PendingWrite::End { uid: uid.clone() })
         }
     };
+
+    classify(write, result)
+}
+
+/// Distinguishes the rejections that a plan expects from failures.
+fn classify(write: &Write, result: Result<PendingWrite, kube::Error>) -> Result<Done, WriteError> {
     // Another writer was first, so the object must be read again.
     let superseded = Ok(Done { outcome: WriteOutcome::Superseded, pending_write: PendingWrite::Unknown });
     match result {
