@@ -27,16 +27,19 @@ impl Signed {
         wait: Option<Duration>,
         output: OutputArgs,
     ) -> Result<Option<bizra_client::Receipt>, CliError> {
-        let (id, resend) = (TransactionId::of(&self.bytes), &self.resend);
+        let id = TransactionId::of(&self.bytes);
+        let resend = &self.resend;
         let unknown = |what: &str, error: ClientError| {
             CliError::Failed(format!("{what} ({error}). {}", retry_advice(id, resend)))
         };
+
         let rejection = client.submit_one(&self.bytes).await;
         if let Some(rejection) =
             rejection.map_err(|error| unknown("the outcome of the submission is unknown", error))?
         {
             return Err(self.rejected(&rejection));
         }
+
         let Some(wait) = wait else { return Receipt::admitted(&id).print(output).map(|()| None) };
         match client.outcome(&self.bytes, wait).await {
             Ok(Outcome::Finalized(receipt)) => Ok(Some(receipt)),
@@ -49,8 +52,11 @@ impl Signed {
     }
 
     fn rejected(&self, v1::Admission { rejection, message, .. }: &v1::Admission) -> CliError {
-        let (id, resend, keys) = (TransactionId::of(&self.bytes), &self.resend, key_advice(rejection));
+        let id = TransactionId::of(&self.bytes);
+        let resend = &self.resend;
+        let keys = key_advice(rejection);
         let nonce = AnyTransaction::decode_any(&self.bytes).map_or(0, |transaction| transaction.terms.nonce);
+
         CliError::Failed(match Response::of_rejection(rejection) {
             Response::NonceUsed => format!(
                 "{rejection}: another transaction has used nonce {nonce}. It may be an earlier run or version of this \

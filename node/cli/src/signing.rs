@@ -52,7 +52,8 @@ impl SigningArgs {
 
 /// Reads the value of `--sponsor`, which is an address or a key file.
 pub(super) fn sponsor_of(text: &str) -> Result<(Address, Option<OwnerKey>), CliError> {
-    if text.starts_with("bizra1") && !text.contains('.') || text.parse::<Address>().is_ok() {
+    let is_bech32m = text.starts_with("bizra1") && !text.contains('.');
+    if is_bech32m || text.parse::<Address>().is_ok() {
         return Ok((address::parse(text)?, None));
     }
     let owner = OwnerKey::open(text.as_ref())?;
@@ -115,16 +116,21 @@ pub(super) async fn choose_signers(
     let mut signers: BTreeSet<_> = named.iter().copied().collect();
     for party in actions.iter().map(|action| action.party).chain([sender]).collect::<BTreeSet<_>>() {
         let current = current_keys(client, party).await?;
-        let (account, threshold, count) = (party.to_bech32m(), current.threshold(), current.keys().len());
+        let account = party.to_bech32m();
+        let threshold = current.threshold();
+        let count = current.keys().len();
         let need = format!("{account} needs {threshold} of the {count} keys that `keys show` lists");
+
+        let needs_all_keys = usize::from(threshold) == count;
         if named.is_empty() && usize::from(threshold) < count {
             return Err(CliError::Failed(format!("{need}; name every key that will sign with --signer")));
-        } else if named.is_empty() || sponsor == Some(party) && usize::from(threshold) == count {
+        } else if named.is_empty() || (sponsor == Some(party) && needs_all_keys) {
             signers.extend(current.keys());
         } else if !current.accepts(named) {
             // The transaction may be meant for after a key change.
             progress(format_args!("warning: {need}, and --signer names fewer"));
         }
+
         for action in actions.iter().filter(|action| action.party == party) {
             if let Instruction::SetKeys(new) = &action.instruction {
                 signers.extend(new.keys().iter().filter(|key| !current.keys().contains(key)));

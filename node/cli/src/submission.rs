@@ -103,10 +103,12 @@ impl SubmissionArgs {
             };
             return preparation.write(&self.node.connect().await?, file, self.output).await;
         }
+
         let keys = self.signing.open(self.terms.sponsor.as_deref())?;
         let Content { action, entered } = build(keys.account)?;
         let action = sponsored(action, keys.account, keys.sender).map_err(CliError::failed)?;
         let client = self.node.connect().await?;
+
         let draft = Draft {
             sender: keys.sender,
             action: &action,
@@ -119,6 +121,7 @@ impl SubmissionArgs {
         if self.id.is_none() {
             draft.confirm(Some(&client), self.confirm).await?;
         }
+
         let receipt = if let Some(nonce) = self.terms.nonce {
             let context = self.terms.context(&client, keys.sender, &action, EXPIRY_BLOCKS).await?;
             let unsigned = context.prepare(keys.sender, &draft.signers, &action).map_err(CliError::failed)?;
@@ -131,13 +134,14 @@ impl SubmissionArgs {
             self.execute(&client, &keys, &draft).await?
         };
         keys.note_height(receipt.height);
+
         // Without `--wait`, scripts expect `Admitted` as the only success status of the kinds of format 1.
         let is_shown = self.wait.is_some()
             || self.id.is_some()
             || receipt.failure.is_some()
             || matches!(action, AnyAction::Atomic { .. });
-        if is_shown { Receipt::finalized(receipt, &client).await } else { Receipt::admitted(&receipt.id) }
-            .print(self.output)
+        let shown = if is_shown { Receipt::finalized(receipt, &client).await } else { Receipt::admitted(&receipt.id) };
+        shown.print(self.output)
     }
 
     /// Gives the action to a wallet, and returns its receipt, which may state a failure.
@@ -154,6 +158,7 @@ impl SubmissionArgs {
         let builder =
             if has_store { builder.store(self.store.open(&self.signing).await?) } else { builder.keep_refused() };
         let wallet = builder.start_with_first_call().open().await.map_err(CliError::failed)?;
+
         let id = match &self.id {
             Some(id) => id.clone(),
             None => format!("command-{:016x}", getrandom::u64().map_err(CliError::failed)?),
@@ -161,11 +166,15 @@ impl SubmissionArgs {
         if self.id.is_some() && wallet.status(&id).await.map_err(CliError::failed)?.is_none() {
             draft.confirm(Some(client), self.confirm).await?;
         }
+
         let mut request = Request::from(draft.action.clone());
-        (request.id, request.fee, request.capacity) = (Some(id.clone()), self.terms.fee, self.capacity);
+        request.id = Some(id.clone());
+        request.fee = self.terms.fee;
+        request.capacity = self.capacity;
         request.timeout = Some(self.wait.map_or(FINALITY_TIMEOUT, Duration::from_secs).max(SUBMISSION_TIME));
         let result = wallet.execute(request).await;
         wallet.close().await;
+
         let error = match result {
             Err(error @ (PayError::NotApplied { .. } | PayError::OutcomeUnknown { .. })) => error,
             result => return result.map_err(CliError::failed),
@@ -213,6 +222,7 @@ impl SubmissionArgs {
                 "the nonce is used, but the node has pruned that block, or the nodes disagree. ".to_owned()
             }
         };
+
         let advice = match stored_id {
             Some(id) => format!("It may still be executed. Repeat the command with --id {id:?}, or run `tx cancel`"),
             None => signed.map(|(id, nonce)| retry_advice(*id, &format!("use `--nonce {nonce}`"))).unwrap_or_default(),

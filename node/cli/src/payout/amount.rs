@@ -3,6 +3,8 @@
 use bizra_transaction::{AssetDefinition, AssetId, format_decimal, parse_decimal};
 use clap::ValueEnum;
 
+/// The digits in a group of thousands.
+pub(super) const GROUP_DIGITS: usize = 3;
 /// What groups thousands, besides a point or a comma.
 const GROUP_MARKS: [char; 6] = [' ', '\u{a0}', '\u{2009}', '\u{202f}', '\'', '’'];
 const SYMBOLS: [(&str, &str); 3] = [("€", "EUR"), ("$", "USD"), ("£", "GBP")];
@@ -59,6 +61,7 @@ impl Currency {
             let name = if code.is_empty() { "the chain's coin" } else { &code };
             return Err(format!("the unit is {text:?}, but asset {} is {name}; check it and --asset", self.id.0));
         };
+
         if known.is_some_and(|known| known != unit) {
             return Err(format!("the unit is given as both {code} and base units; check --unit and the header"));
         }
@@ -78,6 +81,7 @@ impl Currency {
         if cell.contains(['-', '−', '(']) {
             return Err("a payment cannot be negative; correct the amount, or delete the row".to_owned());
         }
+
         let (number, written_unit) = self.split(cell.strip_prefix('+').unwrap_or(cell));
         if is_digits(written_unit) {
             return Err(format!(
@@ -85,7 +89,9 @@ impl Currency {
                  code, and pass --unit"
             ));
         }
+
         let (number, mark) = normalize(number, mark)?;
+
         let decimals = match self.unit(unit, written_unit)? {
             Some(Unit::Base) if number.contains('.') => {
                 return Err("base units have no decimal places; check --unit and the header".to_owned());
@@ -97,6 +103,7 @@ impl Currency {
             }
             Some(Unit::Whole) | None => self.decimals(),
         };
+
         Ok((parse_decimal(&number, decimals).map_err(|error| error.to_string())?, mark))
     }
 
@@ -110,11 +117,15 @@ impl Currency {
         if let Some((code, number)) = cell.split_once(char::is_whitespace).filter(|(word, _)| is_code(word)) {
             return (number.trim(), code);
         }
+
         let is_unit = |character: char| !character.is_ascii_digit() && !matches!(character, '.' | ',');
-        let (unit, number) = cell.split_at(cell.len() - cell.trim_start_matches(is_unit).len());
-        let (number, unit) =
-            if unit.is_empty() { cell.split_at(cell.trim_end_matches(is_unit).len()) } else { (number, unit) };
-        (number, unit.trim())
+        let (prefix, number) = cell.split_at(cell.len() - cell.trim_start_matches(is_unit).len());
+        if !prefix.is_empty() {
+            return (number, prefix.trim());
+        }
+
+        let (number, suffix) = cell.split_at(cell.trim_end_matches(is_unit).len());
+        (number, suffix.trim())
     }
 }
 
@@ -140,8 +151,10 @@ fn reading(number: &str, decimal: char, group: char) -> Option<String> {
     let (whole, fraction) = number.split_once(decimal).map_or((number, None), |(whole, rest)| (whole, Some(rest)));
     let groups: Vec<_> =
         if whole.contains(group) { whole.split(group).collect() } else { whole.split(GROUP_MARKS).collect() };
+
     let (first, rest) = groups.split_first()?;
-    let is_grouped = first.len() <= 3 && !first.starts_with('0') && rest.iter().all(|group| group.len() == 3);
+    let is_grouped =
+        first.len() <= GROUP_DIGITS && !first.starts_with('0') && rest.iter().all(|group| group.len() == GROUP_DIGITS);
     let is_valid = (rest.is_empty() || is_grouped) && groups.iter().copied().chain(fraction).all(is_digits);
     is_valid.then(|| groups.concat() + &fraction.map(|digits| format!(".{digits}")).unwrap_or_default())
 }

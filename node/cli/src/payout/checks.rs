@@ -49,9 +49,12 @@ impl Checks<'_> {
         if plan.new_rows().next().is_none() {
             return Ok(Costs::default());
         }
+
         self.signing_keys().await?;
+
         // In this order, a payment that is applied in between is not counted against the balance twice.
-        let (balance, sender) = (self.balance().await?, client.account(keys.sender).await?);
+        let balance = self.balance().await?;
+        let sender = client.account(keys.sender).await?;
         let is_due = |state: &State| match state {
             State::Open { nonce } => *nonce >= sender.nonce,
             state => *state == State::New,
@@ -61,9 +64,11 @@ impl Checks<'_> {
             let [total, balance] = [total, balance].map(|units| plan.currency.format(units));
             return Err(CliError::Failed(format!("the payout needs {total}, but the payer has {balance}; fund it")));
         }
+
         let chain = client.chain().await?;
         let fees = count.saturating_mul(chain.policy.as_ref().map_or(0, |policy| policy.minimum_fee));
-        let needed = fees.saturating_add(if asset.is_none() && keys.sender == plan.payer { total } else { 0 });
+        let pays_from_same_balance = asset.is_none() && keys.sender == plan.payer;
+        let needed = fees.saturating_add(if pays_from_same_balance { total } else { 0 });
         // The ledger does not know a sender that has never held the coin.
         let least = needed.max((sender.nonce == 0).into());
         if least > sender.balance {
@@ -73,6 +78,7 @@ impl Checks<'_> {
                 sender.balance
             )));
         }
+
         let capacity = chain.capacity.as_ref().and_then(|capacity| Capacity::try_from(capacity).ok());
         let capacity = capacity.unwrap_or_default();
         let entry = if asset.is_some() { capacity.entry_price.get() } else { capacity.account_charge() };
@@ -85,7 +91,8 @@ impl Checks<'_> {
         for account in BTreeSet::from([self.keys.account, self.keys.sender]) {
             let list = current_keys(self.client, account).await?;
             if !list.accepts(&self.keys.signers()) {
-                let (account, threshold) = (account.to_bech32m(), list.threshold());
+                let account = account.to_bech32m();
+                let threshold = list.threshold();
                 return Err(CliError::Failed(format!(
                     "{account} needs {threshold} of the keys that `keys show` lists; pass each with --key"
                 )));
@@ -117,9 +124,11 @@ impl Checks<'_> {
         if rows.len() >= MANY_RECIPIENTS {
             progress(format_args!("checking {} recipients", rows.len()));
         }
+
         let is_short = |recipients: usize| costs.entry.saturating_mul(recipients as u64) > costs.spare;
         let exceeds_capacity = |recipients: usize| costs.free_entries.is_some_and(|free| recipients as u64 > free);
         let must_count = is_short(rows.len()) || exceeds_capacity(rows.len());
+
         let asset = self.asset.map(|asset| (self.plan.currency.id, asset));
         let review = |(number, entered): (usize, Entered)| async move {
             let is_new = must_count && self.is_new(entered.address).await?;
@@ -128,16 +137,19 @@ impl Checks<'_> {
         let entered = |row: &Row| (row.number, Entered { address: row.recipient, is_checksummed: row.is_checksummed });
         let entered: Vec<_> = rows.into_iter().map(entered).collect();
         let mut reviews = stream::iter(entered).map(review).buffered(CONCURRENT_QUERIES);
+
         let unchecked = |error| {
             CliError::Failed(format!(
                 "cannot check the recipients: {error}; try again, or pass --skip-recipient-checks"
             ))
         };
-        let (mut warnings, mut new) = (Vec::new(), 0);
+        let mut warnings = Vec::new();
+        let mut new = 0;
         while let Some((number, is_new, found)) = reviews.try_next().await.map_err(unchecked)? {
             warnings.extend(found.iter().map(|warning| format!("row {number}: {warning}")));
             new += usize::from(is_new);
         }
+
         if exceeds_capacity(new) {
             let warning = "rows may fail with AccountLimitReached: the ledger has no room for all new recipients; ask \
                            the validators' owners to vote for a higher limit";
@@ -171,7 +183,9 @@ pub(super) fn rows(plan: &Plan) -> Vec<String> {
     let fragile = plan.new_rows().find(|row| id::is_fragile(&row.key)).map(|Row { number, id, .. }| {
         format!("row {number}: a spreadsheet may reformat IDs such as {id:?}; keep the column formatted as text")
     });
-    let (mut warnings, mut seen) = (Vec::from_iter(fragile), HashMap::new());
+    let mut warnings = Vec::from_iter(fragile);
+
+    let mut seen = HashMap::new();
     for row in plan.rows(|state| matches!(state, State::Paid { .. } | State::Open { .. })) {
         seen.insert((row.recipient, row.amount, &row.reference), row.number);
     }

@@ -23,6 +23,21 @@ impl Column {
             _ => return amount_unit(cell).map(|_| Self::Amount),
         })
     }
+
+    /// Returns the column's position. Fails if the header has it twice.
+    fn find(self, header: &Line) -> Result<Option<usize>, String> {
+        let mut found = header.cells.iter().enumerate().filter(|(_, cell)| Self::named(cell) == Some(self));
+        match (found.next(), found.next()) {
+            (Some((_, first)), Some((_, second))) => {
+                Err(format!("the columns {first:?} and {second:?} have the same meaning; rename one"))
+            }
+            (first, _) => Ok(first.map(|(position, _)| position)),
+        }
+    }
+
+    fn require(self, header: &Line, name: &str) -> Result<usize, String> {
+        self.find(header)?.ok_or_else(|| format!("the header has no column {name:?}; add or rename one"))
+    }
 }
 
 /// What follows "amount" in a column's name, as in `Amount (EUR)`.
@@ -56,27 +71,15 @@ impl Columns {
     }
 
     pub(super) fn of(header: &Line) -> Result<Self, String> {
-        let optional = |column| {
-            let mut found = header.cells.iter().enumerate().filter(|(_, cell)| Column::named(cell) == Some(column));
-            match (found.next(), found.next()) {
-                (Some((_, first)), Some((_, second))) => {
-                    Err(format!("the columns {first:?} and {second:?} have the same meaning; rename one"))
-                }
-                (first, _) => Ok(first.map(|(position, _)| position)),
-            }
-        };
-        let required = |column, name| {
-            optional(column)?.ok_or_else(|| format!("the header has no column {name:?}; add or rename one"))
-        };
-        let amount = required(Column::Amount, "amount")?;
+        let amount = Column::Amount.require(header, "amount")?;
         let is_ignored = |cell: &&String| !cell.is_empty() && Column::named(cell).is_none();
         Ok(Self {
-            id: required(Column::Id, "id")?,
-            recipient: required(Column::Recipient, "recipient")?,
+            id: Column::Id.require(header, "id")?,
+            recipient: Column::Recipient.require(header, "recipient")?,
             amount,
-            reference: optional(Column::Reference)?,
-            currency: optional(Column::Currency)?,
-            asset: optional(Column::Asset)?,
+            reference: Column::Reference.find(header)?,
+            currency: Column::Currency.find(header)?,
+            asset: Column::Asset.find(header)?,
             end: header.cells.iter().rposition(|cell| !cell.is_empty()).map_or(0, |last| last + 1),
             unit: amount_unit(header.cell(amount)).unwrap_or_default().to_owned(),
             ignored: header.cells.iter().filter(is_ignored).cloned().collect(),

@@ -25,20 +25,25 @@ pub(super) async fn deliver(
     let mut due: Vec<_> = (0..total).filter(|index| plan.entries[*index].state.is_pending()).collect();
     // The wallet may need a row's request to sign it again, and the lowest nonce holds up all others.
     due.sort_by_key(|index| if let State::Open { nonce } = plan.entries[*index].state { nonce } else { u64::MAX });
-    let (mut done, mut shown) = (total - due.len(), Instant::now());
-    let (mut due, mut calls) = (due.into_iter(), FuturesUnordered::new());
+
+    let mut done = total - due.len();
+    let mut shown = Instant::now();
+    let mut due = due.into_iter();
+    let mut calls = FuturesUnordered::new();
     loop {
         for index in due.by_ref().take(IN_FLIGHT_MAX - calls.len()) {
             let mut request = Request::from(plan.action(&plan.entries[index].row));
             request.id = Some(plan.stored_id(&plan.entries[index]));
             calls.push(async move { (index, wallet.execute(request).await) });
         }
+
         let next = tokio::select! {
             next = tokio::time::timeout(stall_timeout, calls.next()) => next,
             () = signals.wait() => return Err("interrupted".to_owned()),
         };
         let Ok(next) = next else { return Err(stall(plan, wallet, stall_timeout).await) };
         let Some((index, outcome)) = next else { return Ok(()) };
+
         let entry = &mut plan.entries[index];
         entry.state = match outcome {
             Ok(receipt) => State::paid(&receipt),
@@ -46,6 +51,7 @@ pub(super) async fn deliver(
             Err(PayError::OutcomeUnknown { cause, .. }) => return Err(format!("row {}: {cause}", entry.row.number)),
             Err(error) => return Err(format!("row {}: {error}", entry.row.number)),
         };
+
         done += 1;
         if shown.elapsed() >= PROGRESS_INTERVAL || done == total {
             progress(format_args!("{done} of {total} rows done"));

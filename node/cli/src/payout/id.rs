@@ -15,12 +15,16 @@ pub(super) fn key(id: &str) -> Result<String, String> {
     if id.is_empty() {
         return Err("the ID is empty; give every payment its own".to_owned());
     }
-    if is_scientific(id) || id == "#N/A" || id.starts_with('#') && id.ends_with(['!', '?', '#']) {
+
+    let is_error_value = id == "#N/A" || (id.starts_with('#') && id.ends_with(['!', '?', '#']));
+    if is_scientific(id) || is_error_value {
         return Err(format!("a spreadsheet has replaced the ID by {id:?}; restore it, and format the column as text"));
     }
+
     let (whole, fraction) = id.split_once(['.', ',']).unwrap_or((id, "0"));
     let is_integer = is_digits(whole) && matches!(fraction, "0" | "00");
     let key = if is_integer { format!("{:0>1}", whole.trim_start_matches('0')) } else { id.to_ascii_lowercase() };
+
     // The result file must hold the key without escaping it.
     if key.len() > NAME_MAX_BYTES || key.contains([',', ';']) || key.contains(char::is_control) {
         return Err(format!("an ID has at most {NAME_MAX_BYTES} bytes, and no comma, semicolon or control character"));

@@ -95,20 +95,19 @@ impl PayoutCommand {
     /// Runs the command.
     pub async fn run(self) -> Result<(), CliError> {
         let (file, bytes) = self.open_input()?;
-        let (keys, client) = (self.signing.open(self.sponsor.as_deref())?, self.node.connect().await?);
+        let keys = self.signing.open(self.sponsor.as_deref())?;
+        let client = self.node.connect().await?;
         let asset = if self.asset == AssetId::COIN { None } else { Some(client.asset(self.asset, None).await?.value) };
         let currency = Currency { id: self.asset, definition: asset.map(|asset| asset.definition) };
-        let invalid = |problems: Vec<String>| {
-            let listed = if self.dry_run { problems } else { shorten(problems) }.join("\n  ");
-            CliError::Failed(format!("cannot use {}:\n  {listed}", folder::absolute(&self.file).display()))
-        };
-        let Input { rows, ignored_columns } = input::read(&bytes, &currency, &self.format).map_err(invalid)?;
+        let Input { rows, ignored_columns } =
+            input::read(&bytes, &currency, &self.format).map_err(|problems| self.invalid_input(problems))?;
         let mut plan = Plan::new(keys.account, currency, self.batch.clone(), rows);
 
         let has_store = self.store.exists(&self.signing)?;
         let store = if has_store { Some(self.store.open(&self.signing).await?) } else { None };
         let result = self.open_result(&file)?;
         self.continue_earlier_runs(&mut plan, store.as_ref(), &result).await?;
+
         self.introduce(&plan, asset, &ignored_columns);
         if !has_store {
             progress("store    new, so it knows no earlier payments");
@@ -119,6 +118,7 @@ impl PayoutCommand {
             review::warn(&warnings);
             return self.output.print(&summary.with_payments(&plan), Summary::text);
         }
+
         review::warn(&shorten(warnings));
         if summary.pending.rows > 0 {
             progress(summary.text());
@@ -126,6 +126,7 @@ impl PayoutCommand {
         } else {
             review::warn(&["nothing is left to pay; if these are new payments, name a new --batch".to_owned()]);
         }
+
         let (store, result) = match store {
             Some(store) => (store, result),
             // The new store may have taken the result's path.
@@ -134,15 +135,22 @@ impl PayoutCommand {
         self.pay(plan, client, &keys, store, &result).await
     }
 
+    fn invalid_input(&self, problems: Vec<String>) -> CliError {
+        let listed = if self.dry_run { problems } else { shorten(problems) };
+        CliError::Failed(format!("cannot use {}:\n  {}", folder::absolute(&self.file).display(), listed.join("\n  ")))
+    }
+
     /// The file stays locked, because a second run on it may have another store, and would share the result file.
     fn open_input(&self) -> Result<(File, Vec<u8>), CliError> {
         let fail = |cause: &dyn std::fmt::Display| {
             CliError::Failed(format!("cannot use {}: {cause}", folder::absolute(&self.file).display()))
         };
-        let (file, mut bytes) = (File::open(&self.file).map_err(|error| fail(&error))?, Vec::new());
+        let file = File::open(&self.file).map_err(|error| fail(&error))?;
         if !self.dry_run && matches!(file.try_lock(), Err(TryLockError::WouldBlock)) {
             return Err(fail(&"another payout is using it; wait for that one to end"));
         }
+
+        let mut bytes = Vec::new();
         (&file).take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes).map_err(|error| fail(&error))?;
         if bytes.len() as u64 > FILE_MAX_BYTES {
             return Err(fail(&format_args!("it exceeds {} MiB; split it", FILE_MAX_BYTES >> 20)));
@@ -169,11 +177,13 @@ impl PayoutCommand {
             plan.load(store).await?;
         }
         result.check(plan, store).await?;
+
         let used = plan.rows(|state| *state != State::New).count();
         if self.retry_failed {
             plan.retry_failed();
         }
         plan.check_unchanged()?;
+
         // Next month's salaries can equal this month's, and must not be reported as paid.
         if used > 0 && result.is_new() && !self.resume {
             return Err(CliError::Failed(format!(
@@ -187,7 +197,8 @@ impl PayoutCommand {
 
     fn introduce(&self, plan: &Plan, asset: Option<Asset>, ignored_columns: &[String]) {
         let name = asset.map_or_else(|| "the chain's coin".into(), |asset| title(asset.definition.code, asset.issuer));
-        let (payer, number) = (plan.payer.to_bech32m(), self.asset.0);
+        let payer = plan.payer.to_bech32m();
+        let number = self.asset.0;
         progress(format_args!("payer    {payer}\nasset    {number}, {name}\nbatch    {}", plan.batch));
         if !ignored_columns.is_empty() {
             progress(format_args!("ignored  columns {ignored_columns:?}"));
@@ -213,9 +224,11 @@ impl PayoutCommand {
         result: &ResultFile,
     ) -> Result<(), CliError> {
         keys.lock().await?;
-        let (before, timeout) = (Summary::of(&plan), Duration::from_secs(self.wait));
+        let before = Summary::of(&plan);
+        let timeout = Duration::from_secs(self.wait);
         let wallet =
             keys.wallet(client)?.store(store).start_with_first_call().open().await.map_err(CliError::failed)?;
+
         // Canceling an unused ID stores it without a transaction. It ties the result file to this store and payer.
         let run = format!("payout-run/{:016x}", getrandom::u64().map_err(CliError::failed)?);
         wallet
@@ -230,6 +243,7 @@ impl PayoutCommand {
         if let Some(height) = plan.last_height().filter(|_| before.pending.rows > 0) {
             keys.note_height(height);
         }
+
         result.write(&plan, &run).map_err(unfinished)?;
         self.output.print(&before.after(&plan, &result.path), Summary::text).map_err(unfinished)?;
         delivered.map_err(unfinished)?;

@@ -100,16 +100,20 @@ impl Plan {
 
     /// Finds each row's latest attempt. Only a failed attempt can have a successor.
     pub(super) async fn load(&mut self, store: &Store) -> Result<(), CliError> {
-        let (mut due, mut attempt): (Vec<_>, _) = ((0..self.entries.len()).collect(), 1);
+        let mut due: Vec<_> = (0..self.entries.len()).collect();
+        let mut attempt = 1;
         while !due.is_empty() {
             let id = |index: &usize| id::stored(&self.batch, &self.entries[*index].row.key, attempt);
             let ids: Vec<_> = due.iter().map(id).collect();
             let stored = store.payments(self.payer, &ids).await.map_err(CliError::failed)?;
+
             for (index, id) in std::mem::take(&mut due).into_iter().zip(&ids) {
                 let Some(payment) = stored.get(id) else { continue };
                 let differs = !payment.matches(self.action(&self.entries[index].row));
                 let entry = &mut self.entries[index];
-                (entry.state, entry.attempt, entry.differs) = (State::of(payment.status()), attempt, differs);
+                entry.state = State::of(payment.status());
+                entry.attempt = attempt;
+                entry.differs = differs;
                 if matches!(entry.state, State::Failed { .. }) {
                     due.push(index);
                 }
@@ -123,7 +127,9 @@ impl Plan {
     pub(super) fn retry_failed(&mut self) {
         for entry in &mut self.entries {
             if matches!(&entry.state, State::Failed { reason, .. } if reason != CANCELED) {
-                (entry.state, entry.attempt, entry.differs) = (State::New, entry.attempt + 1, false);
+                entry.state = State::New;
+                entry.attempt += 1;
+                entry.differs = false;
             }
         }
     }

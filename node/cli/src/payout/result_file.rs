@@ -58,6 +58,7 @@ impl ResultFile {
         if is_input(&path) || is_input(&path.with_added_extension("new")) {
             return Err(taken("would overwrite the input"));
         }
+
         let earlier = match fs::symlink_metadata(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             Ok(file) if !file.is_file() => return Err(taken("is not a regular file")),
@@ -80,21 +81,25 @@ impl ResultFile {
             Some(store) => store.payments(plan.payer, &ids).await.map_err(CliError::failed)?,
             None => HashMap::new(),
         };
+
         let is_stored =
             |id: &String| stored.contains_key(id) || states.get(id).is_some_and(|state| **state != State::New);
         let path = self.path.display();
-        if self.earlier.iter().any(|row| !is_stored(&row.run) || row.is_paid && !is_stored(&row.stored_id)) {
+        let is_lost = |row: &Earlier| !is_stored(&row.run) || (row.is_paid && !is_stored(&row.stored_id));
+        if self.earlier.iter().any(is_lost) {
             return Err(CliError::Failed(format!(
                 "the store lacks the payout that {path} records, so rows could be paid twice. Use the same payer and \
                  --store as before. If the store is lost, find the unpaid rows with the account's statement, and put \
                  them in a new file"
             )));
         }
+
         let may_be_paid = |payment: &StoredPayment| !matches!(payment.status().state, PaymentState::NotApplied { .. });
         let missing: Vec<_> = absent.filter(|id| stored.get(*id).is_some_and(may_be_paid)).cloned().collect();
         if missing.is_empty() {
             return Ok(());
         }
+
         let cause = format!(
             "{path} records payments that the file no longer has. A changed ID or --batch would pay them twice. Restore \
              them or, if this is a new payout, name another --result"
@@ -107,18 +112,30 @@ impl ResultFile {
     }
 }
 
+/// The positions of the columns that a later run reads.
+struct EarlierColumns {
+    stored_id: usize,
+    run: usize,
+    status: usize,
+}
+
+impl EarlierColumns {
+    fn of(header: &Line) -> Option<Self> {
+        let find = |name| header.cells.iter().position(|cell| cell == name);
+        Some(Self { stored_id: find("store_id")?, run: find("run")?, status: find("status")? })
+    }
+}
+
 /// A spreadsheet may have saved the file again.
 fn parse(bytes: &[u8]) -> Option<Vec<Earlier>> {
     if bytes.is_empty() {
         return Some(Vec::new());
     }
-    let columns = |line: &Line| {
-        let find = |name| line.cells.iter().position(|cell| cell == name);
-        Some((find("store_id")?, find("run")?, find("status")?))
-    };
+
     let text = sheet::decode(bytes, Some(encoding_rs::WINDOWS_1252)).ok()?;
-    let sheet = Sheet::find(&text, |line| columns(line).is_some())?;
-    let (stored_id, run, status) = columns(&sheet.header)?;
+    let sheet = Sheet::find(&text, |line| EarlierColumns::of(line).is_some())?;
+    let EarlierColumns { stored_id, run, status } = EarlierColumns::of(&sheet.header)?;
+
     let read = |line: &Line| Earlier {
         stored_id: line.cell(stored_id).to_owned(),
         run: line.cell(run).to_owned(),
@@ -128,7 +145,8 @@ fn parse(bytes: &[u8]) -> Option<Vec<Earlier>> {
 }
 
 fn render(plan: &Plan, run: &str) -> io::Result<Vec<u8>> {
-    let (mut writer, code) = (CsvWriter::new(Vec::new(), &HEADER)?, plan.currency.code());
+    let mut writer = CsvWriter::new(Vec::new(), &HEADER)?;
+    let code = plan.currency.code();
     for entry in &plan.entries {
         let (reason, detail) = match &entry.state {
             State::Failed { reason, detail } => (reason.as_str(), detail.as_str()),

@@ -48,19 +48,23 @@ pub(super) fn decode(bytes: &[u8], legacy: Option<&'static Encoding>) -> Result<
     if WORKBOOK_MARKS.iter().any(|mark| bytes.starts_with(mark)) {
         return Err("it is a workbook, such as .xlsx, or an archive; save the sheet as \"CSV UTF-8\"".to_owned());
     }
+
     let is_text = |text: &String| !text.contains('\0');
     let converted = || legacy?.decode_without_bom_handling_and_without_replacement(bytes).map(String::from);
     let Some(text) = bizra_proto::text::decode(bytes).ok().filter(is_text).or_else(converted).filter(is_text) else {
-        let is_invalid = |line: &[u8]| line.contains(&0) || std::str::from_utf8(line).is_err();
-        let line = bytes.split(|byte| *byte == b'\n').position(is_invalid).unwrap_or(0) + 1;
-        let (fault, example) =
-            if bytes.contains(&0) { ("has NUL bytes", "utf-16le") } else { ("is not UTF-8", "windows-1252") };
-        return Err(format!(
-            "line {line} {fault}; save the sheet as \"CSV UTF-8\", or name its encoding, as in --encoding {example}"
-        ));
+        return Err(encoding_problem(bytes));
     };
     // DOS programs end a file with Ctrl-Z.
     Ok(text.trim_end_matches('\x1a').replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+/// Names the first line that is not text, and an encoding to try.
+fn encoding_problem(bytes: &[u8]) -> String {
+    let is_invalid = |line: &[u8]| line.contains(&0) || std::str::from_utf8(line).is_err();
+    let line = bytes.split(|byte| *byte == b'\n').position(is_invalid).unwrap_or(0) + 1;
+    let (fault, example) =
+        if bytes.contains(&0) { ("has NUL bytes", "utf-16le") } else { ("is not UTF-8", "windows-1252") };
+    format!("line {line} {fault}; save the sheet as \"CSV UTF-8\", or name its encoding, as in --encoding {example}")
 }
 
 fn lines(text: &str, delimiter: u8) -> impl Iterator<Item = Line> {

@@ -80,19 +80,24 @@ fn of_asset_change(
     paused: Option<bool>,
     state: &State,
 ) -> Vec<String> {
-    let (current, mut found) = (state.assets.0.get(&id), Vec::new());
+    let current = state.assets.0.get(&id);
+    let mut found = Vec::new();
+
     if let Some(next) = new.administrator.filter(|next| *next != party) {
         found.push(format!(
             "you cannot undo this: only {} can then reassign the roles of asset {id}",
             next.to_bech32m()
         ));
-        if !next.is_public_key() && paused.or(current.map(|asset| asset.paused)) == Some(true) {
+        let is_paused = paused.or(current.map(|asset| asset.paused)) == Some(true);
+        if !next.is_public_key() && is_paused {
             found.push(format!("asset {id} stays paused forever, which locks every holder's funds"));
         }
     }
+
     if paused == Some(true) {
         found.push(format!("no holder can spend asset {id} until the administrator resumes it"));
     }
+
     if let Some(old) = current.map(|asset| asset.definition.roles).filter(|_| new != Roles::all(None)) {
         let roles = Roles {
             administrator: new.administrator.unwrap_or(old.administrator),
@@ -119,7 +124,8 @@ fn weak_administrator(roles: Roles, state: &State) -> Option<String> {
 }
 
 fn of_key_change(party: Address, new: &KeyList, state: &State) -> Vec<String> {
-    let (count, threshold) = (new.keys().len(), usize::from(new.threshold()));
+    let count = new.keys().len();
+    let threshold = usize::from(new.threshold());
     let mut found = vec![format!(
         "only the listed keys can then sign for {}; losing {} of the {count} locks its funds and roles forever",
         party.to_bech32m(),

@@ -21,7 +21,8 @@ use crate::receipt::remedy;
 
 /// The reason for which the chain would not apply the transaction now.
 pub(super) fn obstacle(draft: &Draft<'_>, state: &State) -> Option<String> {
-    let (chain, balance) = (state.chain.as_ref()?, state.accounts.get(&draft.sender)?.balance);
+    let chain = state.chain.as_ref()?;
+    let balance = state.accounts.get(&draft.sender)?.balance;
     let unfunded = || format!("the sender has {}", state.assets.amount(AssetId::COIN, balance));
     if !state.keys.get(&draft.sender)?.accepts(&draft.signers) {
         return Some("too few of the sender's keys sign it; `keys show` lists them".to_owned());
@@ -29,6 +30,7 @@ pub(super) fn obstacle(draft: &Draft<'_>, state: &State) -> Option<String> {
     if balance < draft.action.debit() {
         return Some(unfunded());
     }
+
     let policy = state.policy().unwrap_or_default();
     Some(match execute(draft, state, chain, policy)? {
         (Verdict::Skipped(Skip::FeeTooLow), _) => format!("the chain's minimum fee is {}", policy.minimum_fee),
@@ -42,28 +44,32 @@ pub(super) fn obstacle(draft: &Draft<'_>, state: &State) -> Option<String> {
 }
 
 fn explain(failure: Failure, action: Option<&PartyAction>, state: &State) -> String {
-    let specific = action.and_then(|action| {
-        let id = asset_of(action)?;
-        match (failure, &action.instruction) {
-            (Failure::UnknownAsset, _) => Some(format!("asset {id} does not exist")),
-            (Failure::HolderFrozen | Failure::HolderNotAllowed, instruction) => match *instruction {
+    action.and_then(|action| explain_action(failure, action, state)).unwrap_or_else(|| {
+        let remedy = remedy(failure.reason()).map(|remedy| format!("; {remedy}")).unwrap_or_default();
+        format!("it fails with {}{remedy}", failure.reason())
+    })
+}
+
+/// Names the asset or the holder that causes the failure, if the state shows it.
+fn explain_action(failure: Failure, action: &PartyAction, state: &State) -> Option<String> {
+    let id = asset_of(action)?;
+    match (failure, &action.instruction) {
+        (Failure::UnknownAsset, _) => Some(format!("asset {id} does not exist")),
+        (Failure::HolderFrozen | Failure::HolderNotAllowed, instruction) => {
+            let of_recipient = match *instruction {
                 Instruction::Pay { recipient, .. }
                 | Instruction::Mint { recipient, .. }
                 | Instruction::Clawback { recipient, .. } => state.restriction(id, recipient),
                 _ => None,
-            }
-            .or_else(|| state.restriction(id, action.party)),
-            (Failure::InsufficientBalance, Instruction::Pay { .. } | Instruction::Burn { .. }) => {
-                let held = state.assets.amount(id, state.holdings.get(&(id, action.party))?.balance);
-                Some(format!("{} has only {held}", action.party.to_bech32m()))
-            }
-            _ => None,
+            };
+            of_recipient.or_else(|| state.restriction(id, action.party))
         }
-    });
-    specific.unwrap_or_else(|| {
-        let remedy = remedy(failure.reason()).map(|remedy| format!("; {remedy}")).unwrap_or_default();
-        format!("it fails with {}{remedy}", failure.reason())
-    })
+        (Failure::InsufficientBalance, Instruction::Pay { .. } | Instruction::Burn { .. }) => {
+            let held = state.assets.amount(id, state.holdings.get(&(id, action.party))?.balance);
+            Some(format!("{} has only {held}", action.party.to_bech32m()))
+        }
+        _ => None,
+    }
 }
 
 /// Returns the verdict and the index of a failed action. The validator registry is not available here, so operations and
@@ -79,6 +85,7 @@ fn execute(
         accounts.mention(*address);
     }
     accounts.load(|address| state.accounts.get(address).copied(), |_| Ok(Vec::new())).ok()?;
+
     let action = match draft.action {
         AnyAction::Transfer { recipient, amount, .. } => {
             StepAction::Transfer { recipient: accounts.mention(*recipient), amount: *amount }
@@ -99,10 +106,12 @@ fn execute(
         action,
         envelope: Some(Envelope::new(Digest::default(), draft.signers.iter().copied())),
     };
+
     let mut entries = entries(state);
     let mut registry = Registry::genesis(Vec::new(), Parameters::default(), policy, &mut entries).ok()?;
     let capacity = state.capacity().unwrap_or_default();
     registry.set_capacity(Capacity { asset_creators: AssetCreators::Anyone, ..capacity }, &mut entries).ok()?;
+
     let mut context = ExecutionContext {
         fees: &mut 0,
         money: &mut StakeTotals::default(),
@@ -120,8 +129,10 @@ fn execute(
             notes: &mut SideEffects::default(),
         },
     };
+
     let verdict = apply(&step, 1, &mut accounts, &mut context).ok()?;
-    Some((verdict, if let [Effect::ActionFailed { action }] = context.effects[..] { Some(action) } else { None }))
+    let failed_action = if let [Effect::ActionFailed { action }] = context.effects[..] { Some(action) } else { None };
+    Some((verdict, failed_action))
 }
 
 /// The state in its stored form.

@@ -92,13 +92,15 @@ impl<'a> Draft<'a> {
     }
 
     async fn examine(&self, client: Option<&Client>) -> (State, Vec<String>) {
-        let (mut state, mut warnings) = (State::default(), Vec::new());
+        let mut state = State::default();
+        let mut warnings = Vec::new();
         if let Some(client) = client {
             match State::read(client, self.sender, self.action).await {
                 Ok(read) => state = read,
                 Err(error) => warnings.push(format!("the transaction was not checked against the chain: {error}")),
             }
         }
+
         let is_checksummed = |address| !self.entered.contains(&Entered { address, is_checksummed: false });
         let mentions = mentions(self.action).into_iter();
         warnings.extend(mentions.filter_map(|mention| mention.check(is_checksummed(mention.address), &state)));
@@ -120,7 +122,8 @@ pub(crate) async fn recipient(
     let mut state = State::default();
     if let Some((id, asset)) = asset {
         state.assets.0.insert(id, asset);
-        if !is_checksummed || asset.definition.powers.freeze || asset.definition.powers.allowlist {
+        let can_restrict = asset.definition.powers.freeze || asset.definition.powers.allowlist;
+        if !is_checksummed || can_restrict {
             state.holdings.insert((id, address), client.holding(id, address, None).await?.value);
         }
     }
@@ -128,6 +131,7 @@ pub(crate) async fn recipient(
         let found = client.account(address).await?;
         state.accounts.insert(address, Account { balance: found.balance, nonce: found.nonce, has_keys: false });
     }
+
     let asset = asset.map(|(id, _)| id);
     let found = [
         Mention { role: "recipient", address, asset }.check(is_checksummed, &state),

@@ -35,6 +35,7 @@ impl State {
         for id in assets_of(action) {
             state.assets.0.extend(read_asset(client, id).await?.map(|asset| (id, asset)));
         }
+
         let parties = actions(action).iter().map(|action| (action.party, asset_of(action)));
         let others = mentions(action).into_iter().map(|mention| (mention.address, mention.asset));
         let involved: BTreeSet<_> = parties.chain(others).chain([(sender, None)]).collect();
@@ -48,6 +49,7 @@ impl State {
             state.accounts.insert(address, Account { balance, nonce, has_keys: keys != KeyList::initial(address) });
             state.keys.insert(address, keys);
         }
+
         for (holder, id) in involved {
             if let Some(id) = id.filter(|id| state.assets.0.contains_key(id)) {
                 state.holdings.insert((id, holder), client.holding(id, holder, None).await?.value);
@@ -73,7 +75,8 @@ impl State {
 
     /// Says why a holder can neither send nor receive an asset.
     pub(super) fn restriction(&self, id: AssetId, holder: Address) -> Option<String> {
-        let (asset, holding) = (self.assets.0.get(&id)?, self.holdings.get(&(id, holder))?);
+        let asset = self.assets.0.get(&id)?;
+        let holding = self.holdings.get(&(id, holder))?;
         let is_excluded = asset.definition.powers.allowlist && !holding.allowed;
         let state = holding.frozen.then_some("frozen").or(is_excluded.then_some("not allowed"))?;
         Some(format!("{} is {state} for asset {id}", holder.to_bech32m()))
