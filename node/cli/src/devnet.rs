@@ -86,6 +86,7 @@ impl Devnet {
         let accounts =
             if Layout::is_new(&self.dir) { children::load_accounts(self.accounts).await? } else { Vec::new() };
         let layout = Layout::prepare(&self, accounts)?;
+
         let mut nodes = Nodes::start(&layout)?;
         let result = tokio::select! {
             result = self.supervise(&layout, &mut nodes) => result,
@@ -94,11 +95,13 @@ impl Devnet {
                 Ok(())
             }
         };
+
         // Only nodes that are still running contribute to the summary.
         for summary in nodes.summaries().await {
             print_line(summary);
         }
         let killed = nodes.stop().await;
+
         result?;
         if killed.is_empty() {
             print_line(format_args!("stopped; `--dir {}` continues this chain", self.dir.display()));
@@ -113,6 +116,7 @@ impl Devnet {
             let logs = layout.dir.display();
             Err(CliError::Failed(format!("{} not ready in time; see the logs in {logs}", nodes.unready())))
         })?;
+
         print_line(format_args!("{} validators are ready, chain {}", self.validators, layout.genesis_hash));
         for node in &layout.nodes {
             let listen = &node.configuration.listen;

@@ -50,13 +50,13 @@ impl Nodes {
     /// Waits until every node is ready. Fails as soon as one exits.
     pub(super) async fn wait_until_ready(&mut self) -> Result<(), CliError> {
         loop {
-            let mut all = true;
+            let mut are_all_ready = true;
             for node in &mut self.0 {
                 node.check_running()?;
                 node.is_ready = node.is_ready || matches!(get(node.monitoring, "/readyz").await, Some((200, _)));
-                all &= node.is_ready;
+                are_all_ready &= node.is_ready;
             }
-            if all {
+            if are_all_ready {
                 return Ok(());
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -87,7 +87,8 @@ impl Nodes {
         for node in &mut self.0 {
             if let Some((200, metrics)) = get(node.monitoring, "/metrics").await {
                 let value = |name: &str| samples::value(&metrics, name).unwrap_or_else(|| "?".to_owned());
-                let (height, view) = (value("bizra_finalized_height"), value("bizra_view"));
+                let height = value("bizra_finalized_height");
+                let view = value("bizra_view");
                 lines.push(format!("  {}  finalised height {height}  view {view}", node.name));
             }
         }
@@ -124,6 +125,7 @@ impl Node {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(error)),
             _ => {}
         }
+
         let child = Command::new(std::env::current_exe().map_err(failed)?)
             .args(["run", "--stop-on-stdin-close", "--config"])
             .arg(&files.configuration_file)
@@ -160,7 +162,8 @@ impl Node {
 /// Fails if one of a node's ports is taken. The node would fail too, but until then the nodes of another devnet would
 /// answer its probes and receive its load.
 fn check_ports(files: &NodeFiles) -> Result<(), CliError> {
-    let (name, listen) = (&files.configuration.node_name, &files.configuration.listen);
+    let name = &files.configuration.node_name;
+    let listen = &files.configuration.listen;
     [listen.peer, listen.grpc, listen.http, listen.admin, listen.monitoring].into_iter().try_for_each(|address| {
         TcpListener::bind(address).map(drop).map_err(|error| {
             CliError::Failed(format!(

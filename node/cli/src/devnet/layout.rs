@@ -74,7 +74,7 @@ impl Layout {
 
     /// Prepares the directory, which [`Self::lock`] has created. The keys and the genesis, which funds `accounts`, are
     /// created once. All other files are rewritten at every start.
-    pub(super) fn prepare(options: &Devnet, mut accounts: Vec<GenesisAccount>) -> Result<Self, CliError> {
+    pub(super) fn prepare(options: &Devnet, accounts: Vec<GenesisAccount>) -> Result<Self, CliError> {
         let dir = options.dir.canonicalize().map_err(failed("find", &options.dir))?;
         let validators = (0..options.validators).map(|index| format!("v{index}"));
         let full_nodes = (0..options.full_nodes).map(|index| format!("f{index}"));
@@ -85,24 +85,7 @@ impl Layout {
 
         let genesis_file = dir.join(GENESIS_FILE);
         if Self::is_new(&dir) {
-            let owners = names.iter().zip(voting).map(|(name, _)| account(&dir.join(name).join("owner.key")));
-            let owners = owners.collect::<Result<Vec<_>, _>>()?;
-            let address = account(&dir.join(ACCOUNT_FILE))?;
-            accounts.push(GenesisAccount { address, balance: ACCOUNT_BALANCE.to_string() });
-            let validators = names.iter().zip(voting).zip(owners);
-            let validators = validators.map(|((name, report), owner)| GenesisValidator {
-                owner: Some(owner),
-                ..validator(name, report.clone(), "1")
-            });
-            let parameters = options.periods.parameters(options.protocol_version);
-            let genesis = Genesis {
-                version: 1,
-                chain_id: options.chain_id().to_owned(),
-                time_milliseconds: now_milliseconds(),
-                validators: validators.collect(),
-                accounts,
-                parameters,
-            };
+            let genesis = new_genesis(options, &dir, &names, voting, accounts)?;
             write_genesis(&GenesisFile { genesis, policy: options.policy.into() }, &genesis_file)?;
         }
         let genesis = LoadedGenesis::load(&genesis_file).map_err(CliError::failed)?;
@@ -121,6 +104,7 @@ impl Layout {
             NodeFiles::create(&dir, name, &genesis_file, listen.clone(), retention(options), peers.collect())
         });
         let nodes = nodes.collect::<Result<Vec<_>, _>>()?;
+
         // Count all accounts except the one for manual payments, which directories of older versions do not have.
         let own = dir.join(ACCOUNT_FILE);
         let own = own.exists().then(|| account(&own)).transpose()?;
@@ -145,6 +129,7 @@ impl NodeFiles {
             ca_file: certificate("ca"),
             operator_ca_file: certificate("operator-ca"),
         };
+
         let configuration = Configuration {
             history: None,
             traces: None,
@@ -161,6 +146,7 @@ impl NodeFiles {
             sync: SyncConfiguration::default(),
             peers,
         };
+
         let configuration_file = data_dir.join("node.toml");
         write(&configuration_file, toml::to_string(&configuration).map_err(CliError::failed)?.as_bytes())?;
         Ok(Self {
@@ -170,6 +156,35 @@ impl NodeFiles {
             termination_file: data_dir.join("termination.json"),
         })
     }
+}
+
+/// Creates the keys of the owners and of the account for manual payments, and a genesis in which the first `names`
+/// validate with the keys in `voting`.
+fn new_genesis(
+    options: &Devnet,
+    dir: &Path,
+    names: &[String],
+    voting: &[KeyReport],
+    mut accounts: Vec<GenesisAccount>,
+) -> Result<Genesis, CliError> {
+    let mut validators = Vec::new();
+    for (name, report) in names.iter().zip(voting) {
+        let owner = account(&dir.join(name).join("owner.key"))?;
+        validators.push(GenesisValidator { owner: Some(owner), ..validator(name, report.clone(), "1") });
+    }
+
+    let address = account(&dir.join(ACCOUNT_FILE))?;
+    accounts.push(GenesisAccount { address, balance: ACCOUNT_BALANCE.to_string() });
+
+    let parameters = options.periods.parameters(options.protocol_version);
+    Ok(Genesis {
+        version: 1,
+        chain_id: options.chain_id().to_owned(),
+        time_milliseconds: now_milliseconds(),
+        validators,
+        accounts,
+        parameters,
+    })
 }
 
 fn retention(options: &Devnet) -> RetentionConfiguration {
@@ -205,7 +220,6 @@ fn check_same_network(
     reports: &[KeyReport],
     dir: &Path,
 ) -> Result<(), CliError> {
-    let (earlier, now) = (genesis.validators.len(), reports.len());
     if genesis.genesis.chain_id != chain_id {
         return Err(CliError::Failed(format!(
             "{} contains a devnet of chain {}, not {chain_id}; use another `--dir`",
@@ -213,12 +227,16 @@ fn check_same_network(
             genesis.genesis.chain_id
         )));
     }
+
+    let earlier = genesis.validators.len();
+    let now = reports.len();
     if earlier != now {
         return Err(CliError::Failed(format!(
             "{} contains a devnet of {earlier} validators, not {now}; use `--validators {earlier}` or another `--dir`",
             dir.display()
         )));
     }
+
     let same = genesis.genesis.validators.iter().zip(reports).all(|(old, new)| old.public_key == new.public_key);
     if same {
         return Ok(());
@@ -232,10 +250,12 @@ fn create_certificates(folder: &Path, names: &[String], reports: &[KeyReport]) -
     let nodes = CertificateAuthority::generate("BIZRA devnet nodes").map_err(CliError::failed)?;
     let operators = CertificateAuthority::generate("BIZRA devnet operators").map_err(CliError::failed)?;
     let operator = operators.issue("operator").map_err(CliError::failed)?;
+
     write(&folder.join("ca.crt"), nodes.certificate_pem().as_bytes())?;
     write(&folder.join("operator-ca.crt"), operators.certificate_pem().as_bytes())?;
     write(&folder.join("operator.crt"), operator.certificate_pem.as_bytes())?;
     write(&folder.join("operator.key"), operator.key_pem.as_bytes())?;
+
     for (name, report) in names.iter().zip(reports) {
         let dns_names = [name.clone(), "localhost".to_owned(), Ipv4Addr::LOCALHOST.to_string()];
         let certificate = nodes.sign_request(&report.certificate_request, &dns_names).map_err(CliError::failed)?;

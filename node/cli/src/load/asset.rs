@@ -58,21 +58,24 @@ pub(super) async fn issue(
     payments: u8,
 ) -> Result<AssetLoad, CliError> {
     progress(format_args!("minting an asset to {} accounts", keys.len()));
-    let (Some(genesis_hash), Some(code), Some(key)) =
-        (Client::genesis_hash(chain), AssetCode::new("LOAD"), keys.first())
-    else {
-        return Err(CliError::failed("the node reports an invalid genesis hash"));
-    };
-    let (chain, issuer) = (Client::chain_id(chain)?, owner_key::address(key));
+    let invalid_hash = || CliError::failed("the node reports an invalid genesis hash");
+    let genesis_hash = Client::genesis_hash(chain).ok_or_else(invalid_hash)?;
+    let code = AssetCode::new("LOAD").ok_or_else(invalid_hash)?;
+    let key = keys.first().ok_or_else(invalid_hash)?;
+    let chain = Client::chain_id(chain)?;
+    let issuer = owner_key::address(key);
     let mut next = |instructions: Vec<Instruction>| {
         let terms = Terms { chain, nonce: *nonce, fee: FEE, expiry_height: u64::MAX };
         *nonce += 1;
         sign(genesis_hash, &terms, instructions, &[], key)
     };
+
     let definition =
         AssetDefinition { code, decimals: 0, cap: SUPPLY_MAX, powers: Powers::default(), roles: Roles::all(issuer) };
     apply_all(client, vec![next(vec![Instruction::CreateAsset(definition)])?]).await?;
-    let (asset, amount) = (newest_of(client, issuer).await?, SUPPLY_MAX / keys.len() as u64);
+    let asset = newest_of(client, issuer).await?;
+
+    let amount = SUPPLY_MAX / keys.len() as u64;
     let mint = |key| Instruction::Mint { asset, recipient: owner_key::address(key), amount };
     for group in keys.chunks(ACTIONS_MAX * TRANSFERS_AT_ONCE) {
         let mints =
@@ -83,7 +86,8 @@ pub(super) async fn issue(
 }
 
 async fn newest_of(client: &Client, issuer: Address) -> Result<AssetId, CliError> {
-    let (mut after, mut newest) = (AssetId::COIN, None);
+    let mut after = AssetId::COIN;
+    let mut newest = None;
     loop {
         let assets = client.assets(after).await?.value;
         newest = assets.iter().rfind(|(_, asset)| asset.issuer == issuer).map(|(id, _)| *id).or(newest);

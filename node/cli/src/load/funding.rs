@@ -60,7 +60,8 @@ pub(super) async fn prepare(
 
 async fn read_accounts(client: &Client, keys: &[SigningKey]) -> Result<Vec<AccountState>, CliError> {
     let reads: Vec<_> = keys.chunks(ADDRESSES_MAX).map(|keys| read_group(client, keys)).collect();
-    let (mut groups, mut accounts) = (stream::iter(reads).buffered(GROUPS_AT_ONCE), Vec::with_capacity(keys.len()));
+    let mut groups = stream::iter(reads).buffered(GROUPS_AT_ONCE);
+    let mut accounts = Vec::with_capacity(keys.len());
     while let Some(group) = groups.try_next().await? {
         accounts.extend(group);
         report("read", accounts.len(), keys.len());
@@ -112,6 +113,7 @@ pub(super) async fn apply_all(client: &Client, transactions: Vec<Bytes>) -> Resu
     // The channel has capacity for this one message.
     let _ = sender.try_send(transfers);
     drop(sender);
+
     let outcome = submission::run(client.channel(), schedule, tokio::time::Instant::now(), RESPONSE_TIMEOUT).await;
     if outcome.applied < count {
         return Err(CliError::Failed(format!(

@@ -31,7 +31,7 @@ pub use accounts::genesis_accounts;
 
 use parties::Parties;
 pub use parties::Pattern;
-use plan::{End, Plan, Scheduled, Section};
+use plan::{End, Plan, PlanOptions, Scheduled, Section};
 use report::Report;
 pub use report::{Latency, Minute, Summary};
 use spool::Spool;
@@ -162,16 +162,11 @@ impl RunArgs {
     }
 
     async fn measure_between(&self, parties: Parties, rate: Arc<AtomicU32>) -> Result<Summary, CliError> {
-        let tokens = self.tokens.as_deref().map(std::fs::read_to_string).transpose().map_err(CliError::failed)?;
-        let mut tokens = tokens.iter().flat_map(|text| text.lines()).cycle();
-        let mut clients = Vec::with_capacity(self.targets.len());
-        for target in &self.targets {
-            let credentials = tokens.next().map_or_else(Credentials::of_environment, Credentials::with_token)?;
-            clients.push(Client::connect_with(target, credentials).await?);
-        }
+        let clients = self.connect().await?;
         let Some(first) = clients.first().cloned() else {
             return Err(CliError::Failed("at least one --target is required".to_owned()));
         };
+
         let chain = first.chain().await?;
         let keys = accounts::derive(&self.keys_seed, &parties.numbers);
         let needed = self.pattern.balance_needed(self.transactions(), self.accounts.get().into());
@@ -186,8 +181,9 @@ impl RunArgs {
         progress(format_args!("signing {} transactions", self.transactions()));
         let streams = NonZeroUsize::new(clients.len()).unwrap_or(NonZeroUsize::MIN);
         let end = self.count.map_or(End::Seconds(self.duration.get().into()), |count| End::Count(count.get().into()));
-        let mut plan =
-            Plan::new((Client::chain_id(&chain)?, self.memo_bytes, parties), keys, nonces, (end, rate), streams);
+        let options =
+            PlanOptions { chain: Client::chain_id(&chain)?, memo_bytes: self.memo_bytes, parties, end, rate, streams };
+        let mut plan = Plan::new(options, keys, nonces);
         plan.asset = asset;
         let spool = self.sign_into.as_deref().map(|directory| {
             Spool::sign(plan.clone(), chain.finalized_height, directory).map_err(|error| {
@@ -207,12 +203,25 @@ impl RunArgs {
                 (sender, tokio::spawn(stream::run(client.channel(), schedule, start, drain)))
             })
             .unzip();
+
         let offered = supply(&first, source, section, senders).await?;
         let mut report = Report::new(self, offered);
         for run in runs {
             report.add(run.await.map_err(CliError::failed)?, start);
         }
         Ok(report.summary())
+    }
+
+    /// Returns a client for each target.
+    async fn connect(&self) -> Result<Vec<Client>, CliError> {
+        let tokens = self.tokens.as_deref().map(std::fs::read_to_string).transpose().map_err(CliError::failed)?;
+        let mut tokens = tokens.iter().flat_map(|text| text.lines()).cycle();
+        let mut clients = Vec::with_capacity(self.targets.len());
+        for target in &self.targets {
+            let credentials = tokens.next().map_or_else(Credentials::of_environment, Credentials::with_token)?;
+            clients.push(Client::connect_with(target, credentials).await?);
+        }
+        Ok(clients)
     }
 }
 
@@ -240,14 +249,15 @@ async fn supply(
     streams: Vec<mpsc::Sender<Vec<Scheduled>>>,
 ) -> Result<u64, CliError> {
     while let Some(parts) = section {
-        let mut open = false;
+        let mut is_any_open = false;
         for (stream, part) in streams.iter().zip(parts) {
             // A broken stream reports the cause in its outcome.
-            open |= stream.send(part).await.is_ok();
+            is_any_open |= stream.send(part).await.is_ok();
         }
-        if !open {
+        if !is_any_open {
             break;
         }
+
         let height = if source.plan.is_signed() { 0 } else { client.chain().await?.finalized_height };
         (section, source) = tokio::task::spawn_blocking(move || {
             source.next(plan::SECTION_SECONDS, height).map(|section| (section, source))

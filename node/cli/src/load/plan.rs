@@ -83,16 +83,21 @@ struct Slot {
     due: Duration,
 }
 
+/// The settings of a [`Plan`].
+pub(super) struct PlanOptions {
+    pub(super) chain: ChainId,
+    pub(super) memo_bytes: u16,
+    pub(super) parties: Parties,
+    pub(super) end: End,
+    /// Transactions per second. It may change between sections.
+    pub(super) rate: Arc<AtomicU32>,
+    pub(super) streams: NonZeroUsize,
+}
+
 impl Plan {
-    /// Creates a plan with the keys and nonces of the parties. `rate` is in transactions per second and may change
-    /// between sections.
-    pub(super) fn new(
-        (chain, memo_bytes, parties): (ChainId, u16, Parties),
-        keys: Vec<SigningKey>,
-        nonces: Vec<u64>,
-        (end, rate): (End, Arc<AtomicU32>),
-        streams: NonZeroUsize,
-    ) -> Self {
+    /// Creates a plan with the keys and nonces of the parties.
+    pub(super) fn new(options: PlanOptions, keys: Vec<SigningKey>, nonces: Vec<u64>) -> Self {
+        let PlanOptions { chain, memo_bytes, parties, end, rate, streams } = options;
         Self {
             asset: None,
             chain,
@@ -137,18 +142,23 @@ impl Plan {
 
     /// Spaces the next transactions evenly. Each account uses one stream, so that its nonces arrive in order.
     fn advance(&mut self, seconds: u64) -> Option<Vec<Vec<Slot>>> {
-        let (rate, first, begun) = (self.rate(), self.signed, self.begun);
+        let rate = self.rate();
+        let first = self.signed;
+        let begun = self.begun;
         let count = self.left().min(seconds * rate);
         if count == 0 {
             return None;
         }
         self.signed += count;
         self.begun += Duration::from_secs(count.div_ceil(rate));
+
         let mut slots: Vec<Vec<Slot>> = (0..self.streams.get()).map(|_| Vec::new()).collect();
         for index in 0..count {
             let account = self.parties.position(first + index, 0);
             let due = begun + Duration::from_secs_f64(index as f64 / rate as f64);
-            if let (Some(nonce), Some(slots)) = (self.nonces.get_mut(account), slots.get_mut(account % self.streams)) {
+            if let Some(nonce) = self.nonces.get_mut(account)
+                && let Some(slots) = slots.get_mut(account % self.streams)
+            {
                 slots.push(Slot { account, number: first + index, nonce: *nonce, due });
                 *nonce += 1;
             }
@@ -159,21 +169,28 @@ impl Plan {
     /// Signs the next `seconds` of the schedule, given the chain's height. Returns `None` at the end.
     pub(super) fn sign(&mut self, seconds: u64, height: u64) -> Option<Section> {
         let slots = self.advance(seconds)?;
-        let (keys, expiry_height) = (&self.keys, height.saturating_add(EXPIRY_BLOCKS));
-        let sign = |slot: &Slot| -> Option<Scheduled> {
-            let key = keys.get(slot.account)?;
-            let recipient = |party| owner_key::address(&keys[self.parties.position(slot.number, party)]);
-            let (chain, nonce, fee, amount, memo) = (self.chain, slot.nonce, FEE, AMOUNT, &self.memo);
-            let bytes = if let Some(AssetLoad { genesis_hash, asset, payments }) = self.asset {
-                let payments =
-                    (1..=payments).map(|party| Instruction::Pay { asset, recipient: recipient(party), amount });
-                asset::sign(genesis_hash, &Terms { chain, nonce, fee, expiry_height }, payments, memo, key).ok()?
-            } else {
-                Transfer { chain, nonce, fee, expiry_height, recipient: recipient(1), amount, memo }.sign(key).ok()?
-            };
-            Some(Scheduled { due: slot.due, bytes })
-        };
+        let expiry_height = height.saturating_add(EXPIRY_BLOCKS);
+        let sign = |slot: &Slot| self.sign_slot(slot, expiry_height);
         Some(slots.iter().map(|slots| parallel::filter_map(slots, sign)).collect())
+    }
+
+    fn sign_slot(&self, slot: &Slot, expiry_height: u64) -> Option<Scheduled> {
+        let key = self.keys.get(slot.account)?;
+        let recipient = |party| owner_key::address(&self.keys[self.parties.position(slot.number, party)]);
+        let chain = self.chain;
+        let nonce = slot.nonce;
+        let memo = &self.memo;
+
+        let bytes = if let Some(AssetLoad { genesis_hash, asset, payments }) = self.asset {
+            let payments =
+                (1..=payments).map(|party| Instruction::Pay { asset, recipient: recipient(party), amount: AMOUNT });
+            asset::sign(genesis_hash, &Terms { chain, nonce, fee: FEE, expiry_height }, payments, memo, key).ok()?
+        } else {
+            let transfer =
+                Transfer { chain, nonce, fee: FEE, expiry_height, recipient: recipient(1), amount: AMOUNT, memo };
+            transfer.sign(key).ok()?
+        };
+        Some(Scheduled { due: slot.due, bytes })
     }
 }
 
@@ -189,14 +206,15 @@ mod tests {
     fn transfers_have_256_bytes_and_each_account_keeps_its_stream_and_nonces() {
         let (chain, keys) = (ChainId::new("demo-1").unwrap(), accounts::derive("test", &[0, 1, 2]));
         let rate = Arc::new(AtomicU32::new(60));
-        let plan = (End::Count(607), Arc::clone(&rate));
-        let mut plan = Plan::new(
-            (chain, DEFAULT_MEMO_BYTES, Parties::all(Pattern::Ring, 3)),
-            keys,
-            vec![5, 0, 7],
-            plan,
-            NonZeroUsize::new(2).unwrap(),
-        );
+        let options = PlanOptions {
+            chain,
+            memo_bytes: DEFAULT_MEMO_BYTES,
+            parties: Parties::all(Pattern::Ring, 3),
+            end: End::Count(607),
+            rate: Arc::clone(&rate),
+            streams: NonZeroUsize::new(2).unwrap(),
+        };
+        let mut plan = Plan::new(options, keys, vec![5, 0, 7]);
         // The first ten seconds are one section, and the rest is another.
         assert_eq!(plan.sign(10, 0).unwrap().iter().map(Vec::len).sum::<usize>(), 600);
         rate.store(10, Ordering::Relaxed);
@@ -217,13 +235,15 @@ mod tests {
     fn a_timed_plan_ends_on_time_when_the_rate_changes() {
         let (chain, keys) = (ChainId::new("demo-1").unwrap(), accounts::derive("test", &[0]));
         let rate = Arc::new(AtomicU32::new(2));
-        let mut plan = Plan::new(
-            (chain, DEFAULT_MEMO_BYTES, Parties::all(Pattern::Ring, 1)),
-            keys,
-            vec![0],
-            (End::Seconds(25), Arc::clone(&rate)),
-            NonZeroUsize::MIN,
-        );
+        let options = PlanOptions {
+            chain,
+            memo_bytes: DEFAULT_MEMO_BYTES,
+            parties: Parties::all(Pattern::Ring, 1),
+            end: End::Seconds(25),
+            rate: Arc::clone(&rate),
+            streams: NonZeroUsize::MIN,
+        };
+        let mut plan = Plan::new(options, keys, vec![0]);
         assert_eq!(plan.count(), 50);
         assert_eq!(plan.sign(12, 0).unwrap()[0].len(), 24);
         rate.store(1, Ordering::Relaxed);

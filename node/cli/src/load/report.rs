@@ -119,6 +119,7 @@ impl Report {
         if let Some(last) = outcome.last_receipt {
             summary.elapsed_seconds = summary.elapsed_seconds.max(last.duration_since(start).as_secs_f64());
         }
+
         if self.minutes.len() < outcome.minutes.len() {
             self.minutes.resize_with(outcome.minutes.len(), stream::Minute::default);
         }
@@ -135,6 +136,7 @@ impl Report {
         if summary.elapsed_seconds > 0.0 {
             summary.finalised_per_second = summary.applied as f64 / summary.elapsed_seconds;
         }
+
         let mut all = stream::Minute::default();
         self.minutes.iter().for_each(|minute| all.add(minute));
         summary.latency_milliseconds = Latency::of(&all.latency);
@@ -153,11 +155,6 @@ impl Report {
 impl Summary {
     /// Formats the results as text.
     pub fn text(&self) -> String {
-        let counts = |counts: &BTreeMap<String, u64>| {
-            let total: u64 = counts.values().sum();
-            let reasons: Vec<_> = counts.iter().map(|(reason, count)| format!("{reason} {count}")).collect();
-            if total == 0 { "0".to_owned() } else { format!("{total} ({})", reasons.join(", ")) }
-        };
         let Latency { p50, p95, p99, max } = self.latency_milliseconds;
         let mut text = format!(
             "offered     {}  ({} a second, {} bytes each, {} accounts, {} targets)\n\
@@ -173,12 +170,13 @@ impl Summary {
             self.accounts,
             self.targets,
             self.admitted,
-            counts(&self.rejected),
+            counts_text(&self.rejected),
             self.finalised,
             self.finalised_per_second,
-            counts(&self.failed),
+            counts_text(&self.failed),
             self.unanswered,
         );
+
         let Latency { p50, p95, p99, max } = self.admitted_latency_milliseconds;
         let _ = write!(text, "\nin the node p50 {p50:.1} ms  p95 {p95:.1} ms  p99 {p99:.1} ms  max {max:.1} ms");
         for (number, Minute { applied, latency_milliseconds: Latency { p50, p95, p99, max } }) in
@@ -189,10 +187,18 @@ impl Summary {
                 "\nminute {number:<4} p50 {p50:.1} ms  p95 {p95:.1} ms  p99 {p99:.1} ms  max {max:.1} ms  applied {applied}"
             );
         }
+
         for error in &self.errors {
             // Writing to a string cannot fail.
             let _ = write!(text, "\nerror       {error}");
         }
         text
     }
+}
+
+/// The total, followed by the count of each reason.
+fn counts_text(counts: &BTreeMap<String, u64>) -> String {
+    let total: u64 = counts.values().sum();
+    let reasons: Vec<_> = counts.iter().map(|(reason, count)| format!("{reason} {count}")).collect();
+    if total == 0 { "0".to_owned() } else { format!("{total} ({})", reasons.join(", ")) }
 }

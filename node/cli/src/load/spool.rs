@@ -28,7 +28,8 @@ pub(super) struct Spool {
 impl Spool {
     /// Signs the rest of a plan, for a run that starts at about this height. The plan's rate must not change afterward.
     pub(super) fn sign(mut plan: Plan, mut height: u64, directory: &Path) -> io::Result<Self> {
-        let (mut file, mut sections) = (BufWriter::new(tempfile::tempfile_in(directory)?), Vec::new());
+        let mut file = BufWriter::new(tempfile::tempfile_in(directory)?);
+        let mut sections = Vec::new();
         while let Some(section) = plan.sign(SECTION_SECONDS, height) {
             for Scheduled { due, bytes } in section.iter().flatten() {
                 file.write_all(&(due.as_micros() as u64).to_be_bytes())?;
@@ -38,6 +39,7 @@ impl Spool {
             sections.push((height.saturating_add(EXPIRY_BLOCKS), section.iter().map(Vec::len).collect()));
             height = height.saturating_add(SECTION_SECONDS * BLOCKS_PER_SECOND);
         }
+
         let mut file = file.into_inner()?;
         // Otherwise the kernel would write it during the run.
         file.sync_data()?;
@@ -54,6 +56,7 @@ impl Spool {
             plan.skip(SECTION_SECONDS);
             return Ok(Some(stored));
         }
+
         if !std::mem::replace(&mut self.warned, true) {
             progress(format_args!(
                 "signing during the run: the expiry height {expiry_height} does not suit height {height}"
@@ -82,18 +85,20 @@ mod tests {
 
     use super::super::accounts;
     use super::super::parties::{Parties, Pattern};
-    use super::super::plan::End;
+    use super::super::plan::{End, PlanOptions};
     use super::*;
 
     /// Reads three sections at the chain's `heights`, and compares them with sections signed at `signed_at`.
     fn assert_sections(heights: [u64; 3], signed_at: [u64; 3]) {
-        let mut plan = Plan::new(
-            (ChainId::new("demo-1").unwrap(), 3, Parties::all(Pattern::Ring, 3)),
-            accounts::derive("test", &[0, 1, 2]),
-            vec![0; 3],
-            (End::Seconds(25), Arc::new(4.into())),
-            NonZeroUsize::new(2).unwrap(),
-        );
+        let options = PlanOptions {
+            chain: ChainId::new("demo-1").unwrap(),
+            memo_bytes: 3,
+            parties: Parties::all(Pattern::Ring, 3),
+            end: End::Seconds(25),
+            rate: Arc::new(4.into()),
+            streams: NonZeroUsize::new(2).unwrap(),
+        };
+        let mut plan = Plan::new(options, accounts::derive("test", &[0, 1, 2]), vec![0; 3]);
         let (mut live, mut spool) = (plan.clone(), Spool::sign(plan.clone(), 20_000, &std::env::temp_dir()).unwrap());
         let content = |section: Section| -> Vec<Vec<_>> {
             section.into_iter().map(|part| part.into_iter().map(|one| (one.due, one.bytes)).collect()).collect()

@@ -78,14 +78,14 @@ impl Outcome {
         match answer {
             Answer::Admitted(name) => {
                 self.admitted += 1;
-                due.lock().entry(name).and_modify(|(_, admitted)| *admitted = Some(now));
+                due.lock().entry(name).and_modify(|times| times.admitted = Some(now));
             }
             Answer::Refused(name, reason) => {
                 due.lock().remove(&name);
                 *self.rejected.entry(reason).or_default() += 1;
             }
             Answer::Final(name, failure) => {
-                let Some((due, admitted)) = due.lock().remove(&name) else { return };
+                let Some(Times { due, admitted }) = due.lock().remove(&name) else { return };
                 let since = |then| u64::try_from(now.saturating_duration_since(then).as_micros()).unwrap_or(u64::MAX);
                 let number = (due.as_secs() / 60) as usize;
                 if self.minutes.len() <= number {
@@ -96,6 +96,7 @@ impl Outcome {
                     minute.admitted_latency.saturating_record(since(admitted.unwrap_or(start + due)));
                     minute.applied += u64::from(failure.is_empty());
                 }
+
                 self.last_receipt = Some(now);
                 if failure.is_empty() {
                     self.applied += 1;
@@ -108,7 +109,10 @@ impl Outcome {
 }
 
 /// When a transaction was due, and when it was admitted.
-type Times = (Duration, Option<Instant>);
+struct Times {
+    due: Duration,
+    admitted: Option<Instant>,
+}
 
 /// The transactions that are still awaiting their final response.
 #[derive(Clone, Default)]
@@ -139,9 +143,11 @@ pub(super) async fn run(
         Ok(stream) => stream,
         Err(status) => return Outcome { error: Some(describe(status)), ..outcome },
     };
+
     let due = Due::default();
-    let mut sending = tokio::spawn(send(schedule, start, (sender, answers.naming()), due.clone()));
+    let mut sending = tokio::spawn(send(schedule, start, sender, answers.naming(), due.clone()));
     let mut sent = None;
+
     let mut receive = async || {
         while sent.is_none() || !due.lock().is_empty() {
             let deadline = sent.as_ref().map(|sent: &Sent| start + sent.last_due + drain);
@@ -161,6 +167,7 @@ pub(super) async fn run(
         }
         Ok::<_, tonic::Status>(())
     };
+
     let result = receive().await;
     sending.abort();
     outcome.error = result.err().map(describe);
@@ -172,17 +179,20 @@ pub(super) async fn run(
 async fn send(
     mut schedule: mpsc::Receiver<Vec<Scheduled>>,
     start: Instant,
-    (sender, naming): (mpsc::Sender<v1::SubmitRequest>, Naming),
+    sender: mpsc::Sender<v1::SubmitRequest>,
+    naming: Naming,
     waiting: Due,
 ) -> Sent {
     let mut sent = Sent { count: 0, last_due: Duration::ZERO };
     let mut ticks = tokio::time::interval_at(start, TICK);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
+
     while let Some(part) = schedule.recv().await {
         let named = |(number, scheduled): (u64, &Scheduled)| {
-            (Name::of(naming, number, &scheduled.bytes), (scheduled.due, None))
+            (Name::of(naming, number, &scheduled.bytes), Times { due: scheduled.due, admitted: None })
         };
         waiting.lock().extend((sent.count..).zip(&part).map(named));
+
         let mut rest = part.into_iter().peekable();
         while rest.peek().is_some() {
             ticks.tick().await;
