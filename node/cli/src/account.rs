@@ -55,6 +55,7 @@ impl AccountCommand {
         };
         let client = self.node.connect().await?;
         let account = client.account_as_of(address, self.height).await?;
+
         let shown = Shown {
             address: address.to_string(),
             balance: account.balance.to_string(),
@@ -64,6 +65,7 @@ impl AccountCommand {
         self.output.print(&shown, |shown| {
             format!("balance {}  nonce {}  (height {})", shown.balance, shown.nonce, shown.height)
         })?;
+
         // Scripts read the output as one line.
         if self.height.is_none() && is_interactive() && show_holdings(&client, address).await.is_err() {
             progress("the balance is in the coin; `holdings` lists the account's other assets");

@@ -196,7 +196,8 @@ impl AssetArgs {
     }
 
     async fn set(self, new: RoleArgs, paused: Option<bool>) -> Result<(), CliError> {
-        let (asset, roles) = (self.asset, new.map(|role| Some(role?.address)));
+        let asset = self.asset;
+        let roles = new.map(|role| Some(role?.address));
         self.perform(Instruction::SetAsset { asset, roles, paused }, &new.entered()).await
     }
 }
@@ -211,7 +212,8 @@ impl AmountArgs {
 
 impl HolderArgs {
     async fn set(self, allowed: Option<bool>, frozen: Option<bool>) -> Result<(), CliError> {
-        let (asset, holder) = (self.target.asset, self.holder.address);
+        let asset = self.target.asset;
+        let holder = self.holder.address;
         self.target.perform(Instruction::SetHolder { asset, holder, allowed, frozen }, &[self.holder]).await
     }
 }

@@ -60,33 +60,26 @@ impl AuthorizeArgs {
         let report: KeyReport = files::read_json(&self.report, "a key report of `init-key`")?;
         let key =
             verify_possession(&report.public_key, &report.proof_of_possession, &genesis.chain_id).map_err(|_| {
-                let (file, id) = (folder::absolute(&self.report).display().to_string(), &genesis.chain_id);
+                let file = folder::absolute(&self.report).display().to_string();
+                let id = &genesis.chain_id;
                 CliError::Failed(format!("{file} proves no key for chain {id}; run `init-key` with --chain-id {id}"))
             })?;
-        let now = now_milliseconds() / 1_000;
-        let until = self.until.map(|until| u64::try_from(until.as_second()).unwrap_or(0));
-        let expiry_seconds = until.unwrap_or(now + NodeAuthorization::LIFETIME_SECONDS);
-        if expiry_seconds <= now {
-            return Err(CliError::Failed("--until is in the past; give a later time".to_owned()));
-        }
+        let expiry_seconds = self.expiry_seconds()?;
+
         let secret = self.key.as_deref().map(owner_key::read).transpose()?;
         let parse = |text: Option<&str>| text.map(address::parse).transpose();
         // Only `--prepare` works without an owner: the bytes that an address signs for itself do not include it.
         let owner =
             parse(self.owner.as_deref())?.or(secret.as_ref().map(owner_key::address)).unwrap_or(Address([0; 32]));
         let signer = parse(self.signer.as_deref())?.unwrap_or(owner);
+
         let mut authorization = NodeAuthorization::unsigned(owner, expiry_seconds);
         if let Some(file) = &self.prepare {
             return files::create(file, &authorization.message(signer, chain, &key));
         }
+
         if let Some(text) = &self.add_to {
-            let earlier = NodeAuthorization::parse(text).filter(|earlier| earlier.signatures.len() < KEYS_MAX);
-            let wrong = || {
-                CliError::Failed(format!(
-                    "--add-to must be the output of this command, with fewer than {KEYS_MAX} signatures"
-                ))
-            };
-            authorization.signatures = earlier.ok_or_else(wrong)?.signatures;
+            authorization.signatures = earlier_authorization(text)?.signatures;
         }
         if let Some(file) = &self.signature {
             authorization.signatures.insert(signer, Signature(read_signature(file)?));
@@ -94,11 +87,30 @@ impl AuthorizeArgs {
         if let Some(secret) = &secret {
             authorization = authorization.signed_by(secret, chain, &key);
         }
+
         if !authorization.covers(chain, &key) {
             let remedy = "use the same report, --genesis, --until and --owner in every step, and the same --signer as with --prepare";
             return Err(CliError::Failed(format!("the signature is not this owner's for these bytes; {remedy}")));
         }
+
         let document = json!({ "authorization": authorization.to_string(), "expirySeconds": expiry_seconds });
         self.output.print(&document, |_| authorization.to_string())
     }
+
+    fn expiry_seconds(&self) -> Result<u64, CliError> {
+        let now = now_milliseconds() / 1_000;
+        let until = self.until.map(|until| u64::try_from(until.as_second()).unwrap_or(0));
+        let expiry_seconds = until.unwrap_or(now + NodeAuthorization::LIFETIME_SECONDS);
+        if expiry_seconds <= now {
+            return Err(CliError::Failed("--until is in the past; give a later time".to_owned()));
+        }
+        Ok(expiry_seconds)
+    }
+}
+
+/// Parses `--add-to`, which must have room for another signature.
+fn earlier_authorization(text: &str) -> Result<NodeAuthorization, CliError> {
+    NodeAuthorization::parse(text).filter(|earlier| earlier.signatures.len() < KEYS_MAX).ok_or_else(|| {
+        CliError::Failed(format!("--add-to must be the output of this command, with fewer than {KEYS_MAX} signatures"))
+    })
 }

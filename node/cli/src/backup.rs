@@ -189,7 +189,9 @@ impl BackupCommand {
 
 /// Describes the last block of a backup, as JSON and as text.
 fn describe(block: &Block) -> (Value, String) {
-    let (height, epoch, hash) = (block.height.0, block.epoch.0, block.digest().to_string());
+    let height = block.height.0;
+    let epoch = block.epoch.0;
+    let hash = block.digest().to_string();
     let time = jiff::Timestamp::from_millisecond(block.time_milliseconds.cast_signed()).unwrap_or_default();
     let text = format!("block {height} of epoch {epoch}, made at {time}, with hash {hash}");
     (json!({"height": height, "epoch": epoch, "blockHash": hash, "timeMilliseconds": block.time_milliseconds}), text)
@@ -233,12 +235,12 @@ fn print(
 ) -> Result<(), CliError> {
     let Restored { last, snapshot_height, transactions, defects } = restored;
     warn(defects);
-    warn(
-        &until
-            .filter(|until| *until > last.height.0)
-            .map(|until| format!("the backup has no certificate at height {until}")),
-    );
-    let ((mut document, block), seconds) = (describe(last), started.elapsed().as_secs_f64());
+    if let Some(until) = until.filter(|until| *until > last.height.0) {
+        progress(format_args!("warning: the backup has no certificate at height {until}"));
+    }
+
+    let (mut document, block) = describe(last);
+    let seconds = started.elapsed().as_secs_f64();
     document["snapshotHeight"] = json!(snapshot_height);
     document["transactions"] = json!(transactions);
     document["seconds"] = json!(seconds);
@@ -251,9 +253,12 @@ fn print(
 
 impl VerifyArgs {
     async fn run(self) -> Result<(), CliError> {
-        let (bucket, started) = (self.bucket.open()?, Instant::now());
-        let (now, documents) = (jiff::Timestamp::now(), self.trust.documents(&bucket).await?);
+        let bucket = self.bucket.open()?;
+        let started = Instant::now();
+        let now = jiff::Timestamp::now();
+        let documents = self.trust.documents(&bucket).await?;
         let seeds = documents.owner_seeds(&bucket).await.map_err(CliError::failed)?;
+
         let work = WorkFolder::create(self.work_dir.as_deref()).map_err(CliError::failed)?;
         let options = RestoreOptions { from: self.from, until: self.until };
         let chain = (&documents.genesis, &documents.restarts);
@@ -261,6 +266,7 @@ impl VerifyArgs {
         let restored = restored.map_err(|error| failure(error, work.path()))?;
         let database = Database::open_read_only(&DatabaseFolders::new(work.path()).database());
         verify_conservation(&database.map_err(CliError::failed)?).map_err(CliError::failed)?;
+
         let age = now.as_second().cast_unsigned().saturating_sub(restored.last.time_milliseconds / 1000);
         let stalled = self
             .max_age
@@ -275,6 +281,7 @@ impl VerifyArgs {
                 defects.join("; ")
             )));
         }
+
         if seeds.files.is_empty() {
             progress(NO_SEED);
         }
@@ -308,11 +315,14 @@ impl RestoreArgs {
     }
 
     async fn restore(self, configuration: &Configuration) -> Result<(), CliError> {
-        let (data_dir, name, started) = (&configuration.data_dir, &configuration.node_name, Instant::now());
+        let data_dir = &configuration.data_dir;
+        let name = &configuration.node_name;
+        let started = Instant::now();
         let genesis = LoadedGenesis::load(&configuration.genesis_file).map_err(CliError::stopped)?;
         let signer = SignerFolder::open(data_dir, &configuration.volume_id).map_err(CliError::stopped)?;
         signer.pin_genesis(genesis.hash).map_err(CliError::stopped)?;
         let restarts = PinnedRestarts::load(&signer, &genesis).map_err(CliError::stopped)?;
+
         let existing = finalized_height(&DatabaseFolders::new(data_dir), &genesis);
         let exceeds_until = matches!((&existing, self.until), (Ok(height), Some(until)) if height.0 > until);
         match existing {
@@ -331,10 +341,11 @@ impl RestoreArgs {
             }
             Err(error) => return Err(error),
         }
+
         let usual =
             if configuration.is_archive() && !self.recover { RestorePoint::Genesis } else { RestorePoint::Snapshot };
-        let (bucket, options) =
-            (self.bucket.open()?, RestoreOptions { from: self.from.unwrap_or(usual), until: self.until });
+        let bucket = self.bucket.open()?;
+        let options = RestoreOptions { from: self.from.unwrap_or(usual), until: self.until };
         let recovery =
             backup::recover(&bucket, (&genesis, &restarts), data_dir, options, &mut throttled_progress()).await;
         match recovery.map_err(|error| failure(error, data_dir))? {
@@ -358,9 +369,11 @@ impl FetchArgs {
         let documents = self.trust.documents(&bucket).await?;
         let head = backup::head(&bucket, &documents).await.map_err(CliError::failed)?;
         let head = head.ok_or_else(|| CliError::failed("the backup has no block yet"))?;
+
         let mut files = vec![("genesis.json".to_owned(), documents.genesis_file.to_vec())];
         let restarts = (1..=documents.restarts.count()).filter_map(|number| documents.restarts.get(number));
         files.extend(restarts.map(|one| (format!("restart-{}.json", one.document.number), one.document.to_file())));
+
         let seeds = documents.owner_seeds(&bucket).await.map_err(CliError::failed)?;
         warn(head.defects.iter().chain(&seeds.defect));
         if seeds.files.is_empty() {
@@ -373,6 +386,7 @@ impl FetchArgs {
             |error| CliError::Failed(format!("cannot create {}: {error}", folder::absolute(&self.out).display()));
         fs::create_dir(&self.out).map_err(failed)?;
         files.iter().try_for_each(|(name, content)| fs::write(self.out.join(name), content)).map_err(failed)?;
+
         let age = head.written_seconds.map(|written| jiff::Timestamp::now().as_second().saturating_sub(written));
         if let Some(age) = age.filter(|age| *age < RECENT_SECONDS) {
             progress(format_args!(
@@ -380,6 +394,7 @@ impl FetchArgs {
                  chain creates two chains"
             ));
         }
+
         let (mut document, block) = describe(&head.block);
         let names: Vec<&str> = files.iter().map(|(name, _)| name.as_str()).collect();
         document["files"] = json!(names);

@@ -38,9 +38,9 @@ impl OptionalNodeArgs {
         let client = Client::connect(node).await?;
         let chain = client.chain().await?;
         let genesis = transaction.envelope.as_ref().map(|envelope| envelope.genesis_hash);
-        if Client::chain_id(&chain)? != transaction.terms.chain
-            || genesis.is_some() && genesis != Client::genesis_hash(&chain)
-        {
+        let is_other_chain = Client::chain_id(&chain)? != transaction.terms.chain
+            || (genesis.is_some() && genesis != Client::genesis_hash(&chain));
+        if is_other_chain {
             return Err(CliError::Failed(format!("the transaction is for another chain than {node}; check --node")));
         }
         Ok(Some(client))

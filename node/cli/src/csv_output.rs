@@ -52,16 +52,19 @@ fn is_number(text: &str) -> bool {
 
 /// Also replaces control characters other than tabs and line breaks, because the output may be a terminal.
 fn escape(text: &str) -> String {
-    let (mut escaped, mut may_begin_cell) = (String::with_capacity(text.len()), true);
+    let mut escaped = String::with_capacity(text.len());
+    let mut may_begin_cell = true;
     for character in text.chars() {
-        let (is_start, is_end) = (FORMULA_STARTS.contains(&character), CELL_ENDS.contains(&character));
+        let is_start = FORMULA_STARTS.contains(&character);
+        let is_end = CELL_ENDS.contains(&character);
         if may_begin_cell && is_start {
             escaped.push('\'');
         }
         escaped.push(if character.is_control() && !is_end { char::REPLACEMENT_CHARACTER } else { character });
+
         // An import may drop quotes, spaces and invisible characters.
-        let is_kept = is_start || character.is_alphanumeric() || character.is_ascii_punctuation() && character != '"';
-        may_begin_cell = is_end || may_begin_cell && !is_kept;
+        let is_kept = is_start || character.is_alphanumeric() || (character.is_ascii_punctuation() && character != '"');
+        may_begin_cell = is_end || (may_begin_cell && !is_kept);
     }
     escaped
 }

@@ -45,7 +45,8 @@ pub(super) fn document(fields: &[Field], assets: &KnownAssets) -> Json {
     let mut document: Json = fields.iter().map(|(name, value)| (*name, to_json(value))).collect();
     if !assets.0.is_empty() {
         let unit = |(id, Asset { issuer, definition, .. }): (&AssetId, &Asset)| {
-            let (code, issuer) = (definition.code.as_str(), issuer.to_bech32m());
+            let code = definition.code.as_str();
+            let issuer = issuer.to_bech32m();
             json!({"asset": id.0, "code": code, "decimals": definition.decimals, "issuer": issuer})
         };
         document["assets"] = assets.0.iter().map(unit).collect();

@@ -62,6 +62,7 @@ impl EventsCommand {
             assets: self.assets.into_iter().map(AssetId).collect(),
         };
         let mut watcher = self.node.connect().await?.watcher(options).await.map_err(CliError::failed)?;
+
         let mut out = std::io::BufWriter::new(std::io::stdout().lock());
         loop {
             let mut pending = std::pin::pin!(watcher.next_without_retry());
@@ -93,6 +94,7 @@ impl EventsCommand {
                 return Ok(());
             }
         }
+
         if is_read(out.flush())? && self.follow {
             return Err(CliError::failed("the node ended the stream; use --after to continue after the last event"));
         }

@@ -135,7 +135,9 @@ pub(super) async fn print_signature(
 
 impl ShowArgs {
     pub(super) async fn run(self) -> Result<(), CliError> {
-        let (prepared, signed);
+        // The transaction borrows from one of these.
+        let prepared;
+        let signed;
         let (transaction, id) = if let Some(unsigned) = read_prepared(&self.file)? {
             prepared = unsigned;
             (prepared.decode().map_err(CliError::failed)?, None)
@@ -143,6 +145,7 @@ impl ShowArgs {
             signed = read_signed(&self.file)?;
             (AnyTransaction::decode_any(&signed).map_err(CliError::failed)?, Some(TransactionId::of(&signed)))
         };
+
         let client = self.node.connect_for(&transaction).await?;
         let assets = description::known_assets(client.as_ref(), &transaction.action).await;
         let more = id.iter().map(|id| ("id", json!(id.to_string()))).collect();
@@ -160,6 +163,7 @@ impl AttachArgs {
         if !self.key.is_empty() {
             self.review.confirm(&unsigned, &[]).await?;
         }
+
         let read = self.signature.iter().map(|file| read_signature(file));
         let signatures: Vec<_> =
             read.chain(self.key.iter().map(|key| sign_with(&unsigned, key))).collect::<Result<_, _>>()?;

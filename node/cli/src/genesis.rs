@@ -143,10 +143,12 @@ impl GenesisCommand {
             genesis.accounts.push(read_account(text)?);
         }
         genesis.time_milliseconds = genesis_time(self.time, now_milliseconds())?;
+
         let genesis_hash = write_genesis(&file, &self.out)?;
         for warning in admission_warning(&file).into_iter().chain(trust_warning(&file.genesis.parameters)) {
             progress(format_args!("warning: {warning}"));
         }
+
         let made = Created { chain_id: file.genesis.chain_id, genesis_hash, file: self.out };
         self.output.print(&made, |made| format!("{}  {}", made.genesis_hash, made.file.display()))
     }
@@ -202,6 +204,7 @@ fn admission_warning(GenesisFile { genesis, policy }: &GenesisFile) -> Option<St
 fn genesis_time(given: Option<u64>, now: u64) -> Result<u64, CliError> {
     let Some(time) = given else { return Ok(now) };
     let ahead = Duration::from_millis(time.saturating_sub(now));
+
     let wrong = |what: &str| {
         CliError::Failed(format!(
             "--time {time} {what}; expected milliseconds since 1970, as printed by `date +%s%3N`; omit the option \
@@ -276,9 +279,9 @@ pub(super) fn read_key_report(text: &str) -> Result<(KeyReport, GenesisValidator
 pub(super) fn set_owner(validators: &mut [GenesisValidator], text: &str) -> Result<(), CliError> {
     let failed = |what: &str| CliError::Failed(format!("--owner {text}: {what}"));
     let (name, owner) = text.split_once(':').ok_or_else(|| failed("expected NAME:ADDRESS"))?;
-    let mut named = validators.iter_mut().filter(|validator| validator.name == name);
-    named.next().ok_or_else(|| failed("no --validator has this name"))?.owner =
-        Some(address::parse(owner)?.to_string());
+    let owner = address::parse(owner)?.to_string();
+    let named = validators.iter_mut().find(|validator| validator.name == name);
+    named.ok_or_else(|| failed("no --validator has this name"))?.owner = Some(owner);
     Ok(())
 }
 

@@ -53,6 +53,7 @@ impl InitKey {
         if self.volume_id.is_empty() {
             return Err(invalid("--volume-id is empty; use the UID of the PVC".to_owned()));
         }
+
         if let Some(order) = &self.replace_refused {
             if !is_node_name(order) {
                 return Err(invalid(format!(
@@ -63,12 +64,14 @@ impl InitKey {
                 tracing::warn!(order, "the previous keys were rejected and moved aside; creating new keys");
             }
         }
+
         let folder = SignerFolder::open_or_create(&self.data_dir, &self.volume_id).map_err(CliError::stopped)?;
         let pinned = folder.pinned_genesis().map_err(CliError::stopped)?.map(|hash| hash.to_string());
         let key = folder.consensus_key().map_err(CliError::stopped)?;
         let tls = folder.tls_key().map_err(CliError::stopped)?;
         let report = key.report(&tls, &self.chain_id, &self.node_name, pinned).map_err(CliError::stopped)?;
         tracing::info!(public_key = report.public_key, pinned_genesis = report.genesis_hash, "keys are ready");
+
         termination::write(&report).map_err(|error| {
             CliError::Stopped(Termination {
                 reason: ExitReason::StorageFailed,

@@ -57,7 +57,9 @@ impl ShowArgs {
     async fn run(self) -> Result<(), CliError> {
         let Self { address, query } = self;
         let AtHeight { value: list, height } = query.node.connect().await?.keys(address, query.height).await?;
-        let (threshold, keys) = (list.threshold(), list.keys().iter().map(Address::to_string).collect::<Vec<_>>());
+
+        let threshold = list.threshold();
+        let keys: Vec<_> = list.keys().iter().map(Address::to_string).collect();
         let document = json!({"address": address.to_string(), "threshold": threshold, "keys": keys, "height": height});
         query.output.print(&document, |_| {
             let lines: Vec<_> = list.keys().iter().map(Address::to_bech32m).collect();

@@ -171,6 +171,7 @@ impl LightArgs {
         let sources = self.nodes.iter().map(|address| Source::new(&node_url(address)?).map_err(CliError::Failed));
         let sources = sources.collect::<Result<Vec<_>, _>>()?;
         let restarts = self.restarts(&genesis)?;
+
         let now = now_milliseconds();
         let client = if let Some((epoch, digest)) = self.anchor {
             let anchor = (Epoch(epoch), Digest(digest));
@@ -185,16 +186,19 @@ impl LightArgs {
             let period = self.trust_period.map_or(shortest, Duration::from_secs);
             LightClient::new(genesis.clone(), trust, sources, period, now).map_err(CliError::failed)?
         };
+
         let mut client = client.with_restarts(restarts);
         let mut synced = client.sync(now).await;
         if matches!(synced, Err(LightClientError::NoHelp(_))) && self.wait_for_first_block().await {
             synced = client.sync(now).await;
         }
+
         // The `NoHelp` error already lists the faults.
         let faults = client.sources().iter().filter(|_| !matches!(synced, Err(LightClientError::NoHelp(_))));
         for (url, fault) in faults.filter_map(|source| Some((source.url(), source.fault()?))) {
             progress(format_args!("{url} {fault}"));
         }
+
         let head = synced.map_err(CliError::failed)?;
         if let Some(path) = &self.trust {
             client.trust().store(path, &genesis).map_err(CliError::failed)?;
@@ -213,6 +217,7 @@ impl LightCommand {
             // This call only waits. Its result is not trusted, and another node may have the transaction.
             let _ = client.proof(id).await;
         }
+
         let (mut client, head) = self.light.sync(&self.genesis).await?;
         let transaction = match id {
             Some(id) => Some(client.prove(id).await.map_err(CliError::failed)?.into()),

@@ -42,6 +42,7 @@ pub(super) fn combine(paths: &[PathBuf], chain_id: &str) -> Result<Option<Genesi
                 folder::absolute(path).display()
             )));
         }
+
         combined.genesis.validators.extend(genesis.validators);
         for account in genesis.accounts {
             // Members that share a manifest list the same accounts.

@@ -107,10 +107,12 @@ impl AdvanceArgs {
 
 impl LinksArgs {
     pub(super) async fn run(self) -> Result<(), CliError> {
-        let (client, mut epoch) = (self.node.connect().await?, self.from);
+        let client = self.node.connect().await?;
+        let mut epoch = self.from;
         if self.changes_only {
             return client.validator_changes(epoch).await?.into_iter().try_for_each(output::line);
         }
+
         loop {
             let links = client.epoch_links(epoch).await?;
             if links.is_empty() {
@@ -130,6 +132,7 @@ impl OfflineArgs {
         let verified = OfflineReceipt::parse(&files::read(file)?).and_then(|read| read.verify(&trusted, links.lines()));
         let VerifiedReceipt { receipt, epoch } =
             verified.map_err(|error| in_file(file, &format_args!("{}: {error}", error.reason())))?;
+
         let outcome = vec![
             ("id", json!(receipt.id.to_string())),
             ("height", json!(receipt.height)),
@@ -144,6 +147,7 @@ impl OfflineArgs {
             outcome,
             output,
         )?;
+
         let failed = |failure| CliError::Failed(format!("the receipt is valid, but its transaction failed: {failure}"));
         receipt.failure.map(failed).map_or(Ok(()), Err)
     }

@@ -18,6 +18,8 @@ use super::termination::CliError;
 
 /// Maximum size of a key file, in any text encoding.
 const FILE_MAX_BYTES: u64 = 1024;
+/// The mode bits that let the group or all users read a file.
+const READABLE_BY_OTHERS: u32 = 0o044;
 
 /// Interval between attempts to lock a key file.
 const LOCK_POLL: Duration = Duration::from_millis(5);
@@ -46,10 +48,12 @@ impl OwnerKey {
             }
             _ => fail(&error),
         })?;
+
         // Allocate the full capacity up front: reallocation would leave copies that are not zeroized.
         let mut bytes = Zeroizing::new(Vec::with_capacity(FILE_MAX_BYTES as usize));
         (&file).take(FILE_MAX_BYTES).read_to_end(&mut bytes).map_err(|error| fail(&error))?;
         let key = parse_secret_key(&bytes).map_err(|error| fail(&error))?;
+
         if is_needlessly_readable(path, &file) {
             let path = folder::absolute(path).display().to_string();
             progress(format_args!("warning: others can read the key {path}; `chmod 600 {path}` restricts it to you"));
@@ -99,6 +103,7 @@ pub(super) fn create(path: &Path) -> Result<SigningKey, CliError> {
     let mut secret = Zeroizing::new([0; 32]);
     getrandom::fill(secret.as_mut()).map_err(|error| fail(&error))?;
     let text = Zeroizing::new(format!("{}\n", Zeroizing::new(hex::encode(*secret)).as_str()));
+
     let mut file =
         OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).map_err(|error| fail(&error))?;
     file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(|error| fail(&error))?;
@@ -118,9 +123,11 @@ pub(super) fn address(key: &SigningKey) -> Address {
 /// Returns true if others can read the file and the current user owns it and can change that. A mounted Secret is
 /// read-only, so it is exempt.
 fn is_needlessly_readable(path: &Path, file: &File) -> bool {
-    file.metadata().is_ok_and(|metadata| {
-        metadata.is_file() && metadata.mode() & 0o044 != 0 && metadata.uid() == rustix::process::geteuid().as_raw()
-    }) && rustix::fs::access(path, rustix::fs::Access::WRITE_OK).is_ok()
+    let is_own_and_readable = file.metadata().is_ok_and(|metadata| {
+        let is_own = metadata.uid() == rustix::process::geteuid().as_raw();
+        metadata.is_file() && metadata.mode() & READABLE_BY_OTHERS != 0 && is_own
+    });
+    is_own_and_readable && rustix::fs::access(path, rustix::fs::Access::WRITE_OK).is_ok()
 }
 
 #[cfg(test)]

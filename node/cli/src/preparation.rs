@@ -36,6 +36,7 @@ impl Preparation<'_> {
         let sender = sponsor.unwrap_or(self.account);
         let action = sponsored(self.content.action, self.account, sender).map_err(CliError::failed)?;
         let signers = choose_signers(client, sender, sponsor, &action, self.signers).await?;
+
         let is_format_1 = signers == [sender] && !matches!(action, AnyAction::Atomic { .. });
         let expiry_blocks = if is_format_1 { RECEIPT_BLOCKS } else { APPROVAL_BLOCKS };
         let context = self.terms.context(client, sender, &action, expiry_blocks).await?;
@@ -43,6 +44,7 @@ impl Preparation<'_> {
         let unsigned = unsigned.with_capacity(self.capacity).map_err(CliError::failed)?;
         let transaction = unsigned.decode().map_err(CliError::failed)?;
         files::create(file, unsigned.message())?;
+
         let note =
             "the sender's next transaction takes this nonce, even another prepared file; see --sponsor and --nonce";
         let notes = if self.terms.nonce.is_none() { vec![("note", note.into())] } else { Vec::new() };

@@ -119,19 +119,7 @@ impl ProofCommand {
                 let id = transaction_id(&id)?;
                 output::json(&node.connect().await?.proof(id).await?.0)
             }
-            ProofAction::Export(GetArgs { id, node, .. }) => {
-                let id = transaction_id(&id)?;
-                let client = node.connect().await?;
-                let receipt = client.export_receipt(id).await?;
-                if let Some(action) =
-                    client.receipt(id, Duration::ZERO).await.ok().and_then(|found| found.failed_action)
-                {
-                    output::progress(format_args!(
-                        "note: action {action} failed; the receipt proves the failure and its reason, but not the action"
-                    ));
-                }
-                output::json(&receipt)
-            }
+            ProofAction::Export(arguments) => arguments.export().await,
             ProofAction::Validators(arguments) => arguments.run().await,
             ProofAction::Advance(arguments) => arguments.run().await,
             ProofAction::Links(arguments) => arguments.run().await,
@@ -140,11 +128,28 @@ impl ProofCommand {
     }
 }
 
+impl GetArgs {
+    async fn export(self) -> Result<(), CliError> {
+        let id = transaction_id(&self.id)?;
+        let client = self.node.connect().await?;
+        let receipt = client.export_receipt(id).await?;
+
+        let failed_action = client.receipt(id, Duration::ZERO).await.ok().and_then(|found| found.failed_action);
+        if let Some(action) = failed_action {
+            output::progress(format_args!(
+                "note: action {action} failed; the receipt proves the failure and its reason, but not the action"
+            ));
+        }
+        output::json(&receipt)
+    }
+}
+
 impl CheckArgs {
     async fn run(self) -> Result<(), CliError> {
         if self.offline.offline {
             return self.offline.check(&self.file, self.genesis, self.output);
         }
+
         let what = "a proof of `proof get` (a receipt of `proof export` needs --offline)";
         let proof: InclusionProof = files::read_json(&self.file, what)?;
         let Some(receipts) = self.receipts else {
@@ -155,6 +160,7 @@ impl CheckArgs {
             let proven = ShownTransaction::from(client.check(proof).await.map_err(CliError::failed)?);
             return self.output.print(&proven, ToString::to_string);
         };
+
         let receipts = hexadecimal::parse(&receipts)
             .map(Digest)
             .ok_or_else(|| CliError::Failed("--receipts must be 64 hex digits".to_owned()))?;

@@ -100,7 +100,8 @@ impl Receipt {
 
     /// The failure, with the index and the kind of the failing action.
     fn cause(&self) -> Option<String> {
-        let (failure, Some(index)) = (self.failure.as_ref()?, self.failed_action) else { return self.failure.clone() };
+        let failure = self.failure.as_ref()?;
+        let Some(index) = self.failed_action else { return Some(failure.clone()) };
         let kind = self.actions.get(index as usize).and_then(|action| action["kind"].as_str());
         Some(format!("{failure} in action {index}{}", kind.map(|kind| format!(" ({kind})")).unwrap_or_default()))
     }
@@ -137,8 +138,10 @@ async fn created_assets(client: &Client, id: TransactionId, height: u64, count: 
     if count == 0 {
         return assets;
     }
+
     let read = async {
-        let (from, types) = (Some(v1::EventPosition { height, index: 0 }), vec!["AssetCreated".to_owned()]);
+        let from = Some(v1::EventPosition { height, index: 0 });
+        let types = vec!["AssetCreated".to_owned()];
         let mut events = client.events(v1::SubscribeRequest { from, types, ..Default::default() }).await.ok()?;
         while assets.len() < count {
             let event = events.next().await.ok()??;
@@ -146,6 +149,7 @@ async fn created_assets(client: &Client, id: TransactionId, height: u64, count: 
         }
         Some(())
     };
+
     if tokio::time::timeout(EVENTS_TIMEOUT, read).await != Ok(Some(())) {
         progress("warning: cannot read the new asset's number from the node's events; find it with `asset list`");
     }

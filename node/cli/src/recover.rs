@@ -176,6 +176,7 @@ impl ReportArgs {
             return std::io::stdout().write_all(&file).map_err(CliError::failed);
         }
         files::create(&self.out, &file)?;
+
         let document = json!({
             "nodeName": report.node_name,
             "height": report.height,
@@ -198,6 +199,7 @@ impl DraftArgs {
     fn run(self) -> Result<(), CliError> {
         let genesis = LoadedGenesis::load(&self.genesis).map_err(CliError::stopped)?;
         let reports = self.reports.iter().map(|path| read_report(path)).collect::<Result<Vec<_>, _>>()?;
+
         let mut validators = Vec::new();
         for text in &self.validators {
             let (report, mut validator) = read_key_report(text)?;
@@ -211,11 +213,13 @@ impl DraftArgs {
         for text in &self.owners {
             set_owner(&mut validators, text)?;
         }
+
         let options = DraftOptions { may_lose_finality: self.may_lose_finality, highest_epoch: self.highest_epoch };
         let Draft { document, reporting, total } =
             recovery::draft(&reports, validators, options).map_err(CliError::failed)?;
         let checked = document.check(&genesis).map_err(CliError::failed)?;
         files::create(&self.out, &checked.document.to_file())?;
+
         let mut shown = shown(&checked);
         shown.reporting_power = Some((reporting, total));
         self.output.print(&shown, text)
@@ -250,7 +254,8 @@ impl JoinArgs {
                 None => next,
                 Some(joined) if joined.hash == next.hash => joined.join(next),
                 Some(joined) => {
-                    let (here, there) = (next.hash, joined.hash);
+                    let here = next.hash;
+                    let there = joined.hash;
                     return Err(CliError::Failed(format!(
                         "{} is document {here}, not {there}",
                         folder::absolute(path).display()
@@ -259,8 +264,10 @@ impl JoinArgs {
             });
         }
         let Some(joined) = joined else { return Ok(()) };
+
         files::create(&self.out, &joined.document.to_file())?;
-        let (signatures, hash) = (joined.document.signatures.len(), joined.hash);
+        let signatures = joined.document.signatures.len();
+        let hash = joined.hash;
         let document = json!({ "hash": hash.to_string(), "signatures": signatures, "file": self.out });
         self.output.print(&document, |_| format!("{signatures} keys have signed document {hash}"))
     }
@@ -270,9 +277,11 @@ impl ApplyArgs {
     fn run(self) -> Result<(), CliError> {
         let configuration = files::node_configuration(&self.config)?;
         let document = read_document(&self.document)?;
-        let (number, epoch) = (document.number, document.epoch);
+        let number = document.number;
+        let epoch = document.epoch;
         let node = &configuration.node_name;
         let applied = recovery::apply(&configuration, document).map_err(CliError::stopped)?;
+
         let document = json!({ "restart": number, "epoch": epoch, "applied": format!("{applied:?}") });
         self.output.print(&document, |_| match applied {
             Applied::Confirmed => format!(

@@ -47,6 +47,7 @@ impl ResetDatabaseCommand {
         if Database::is_in_use(&folders.database()).map_err(storage)? {
             return Err(CliError::failed("a running node is using this database; stop it first"));
         }
+
         if let Some(order) = &self.order {
             let when = if self.if_corrupt { ResetWhen::FoundCorrupt } else { ResetWhen::Always };
             let keep = if self.keep { KeepAside::Permanently } else { KeepAside::UntilNextReset };
@@ -59,6 +60,7 @@ impl ResetDatabaseCommand {
             let document = json!({ "order": order, "obeyed": format!("{outcome:?}") });
             return self.output.print(&document, |_| format!("{summary}; `signer/` is untouched."));
         }
+
         let aside = folders.reset(self.remove).map_err(storage)?;
         let document = json!({ "aside": aside });
         let what = match aside {

@@ -67,11 +67,14 @@ impl RunCommand {
                 "this build can inject bugs and is only for tests; build the node without the feature `planted`";
             return Err(CliError::Failed(reason.to_owned()));
         }
+
         raise_file_limit();
         let mut signals = StopSignals::listen().map_err(CliError::failed)?;
+
         let Self { config, history, traces, backup, credentials, protocol_version_limit, stop_on_stdin_close, .. } =
             self;
-        if backup.is_none() && (credentials.bucket_settings.is_some() || credentials.cloud_identity) {
+        let has_credentials = credentials.bucket_settings.is_some() || credentials.cloud_identity;
+        if backup.is_none() && has_credentials {
             tracing::warn!("--bucket-settings and --cloud-identity have no effect without --backup");
         }
         let owner_seed = self.backup_owner_seed;
@@ -80,6 +83,7 @@ impl RunCommand {
             tracing::warn!(?file, "--backup-owner-seed is missing or empty; it is uploaded once it has content");
         }
         let backup = backup.map(|url| BackupSettings { bucket: credentials.for_bucket(url), owner_seed });
+
         let mut stop = std::pin::pin!(signals.wait_for(stop_on_stdin_close));
         let mut monitoring = None;
         if self.wait_for_files {
@@ -88,6 +92,7 @@ impl RunCommand {
                 () = &mut stop => return Ok(()),
             }
         }
+
         // Read this after the wait, during which the node may have been fenced.
         let configuration = files::node_configuration(&config)?;
         bizra_node::configuration::warn_about_ignored_settings(&config);

@@ -45,6 +45,7 @@ impl TermsArgs {
         let varied = if self.nonce.is_some() { 0 } else { blocks / 5 * 2 };
         let mut context =
             client.context(sender, blocks - varied + random_expiry(varied).map_err(CliError::failed)?).await?;
+
         context.terms.nonce = self.nonce.unwrap_or(context.terms.nonce);
         context.terms.fee = match self.fee {
             Some(fee) => fee,

@@ -165,6 +165,7 @@ impl SignArgs {
         let Some((nonce, expiry_height)) = self.nonce.zip(self.expiry_height) else {
             return print_signature(&self.file.unwrap_or_default(), &self.signing.key, &self.review, self.output).await;
         };
+
         let (name, genesis_hash) =
             match self.genesis.as_deref().map(LoadedGenesis::load).transpose().map_err(CliError::failed)? {
                 Some(loaded) => (loaded.genesis.chain_id, Some(loaded.hash)),
@@ -172,6 +173,7 @@ impl SignArgs {
             };
         let chain = ChainId::new(&name).ok_or_else(|| CliError::Failed(format!("{name:?} is not a valid chain ID")))?;
         let context = SigningContext { terms: Terms { chain, nonce, fee: self.fee, expiry_height }, genesis_hash };
+
         let keys = self.signing.open(None)?;
         let units = self.transfer.units(self.review.node.node.as_deref()).await?;
         let Content { action, entered } = self.transfer.content(keys.sender, units)?;
@@ -197,7 +199,8 @@ impl SubmitArgs {
 
 impl GetArgs {
     async fn run(self) -> Result<(), CliError> {
-        let (id, wait) = (transaction_id(&self.id)?, Duration::from_secs(self.wait.unwrap_or(0)));
+        let id = transaction_id(&self.id)?;
+        let wait = Duration::from_secs(self.wait.unwrap_or(0));
         let client = self.node.connect().await?;
         Receipt::described(client.receipt(id, wait).await?, &client).await.print(self.output)
     }

@@ -184,6 +184,26 @@ struct ShownValidator {
 }
 
 impl ShownValidator {
+    fn text(&self) -> String {
+        let validator = if self.registered {
+            format!("validator {} {}  key {}", self.node_name, self.status, self.consensus_key)
+        } else {
+            "no validator".to_owned()
+        };
+        let unbonding: Vec<String> =
+            self.unbonding.iter().map(|(epoch, amount)| format!("{amount} until epoch {epoch}")).collect();
+        format!(
+            "{validator}\nstake {}  unbonding [{}]  granted power {}  turns led {} missed {}  (height {}){}",
+            self.reserved_stake,
+            unbonding.join(", "),
+            self.granted_power,
+            self.turns_led,
+            self.turns_missed,
+            self.height,
+            self.admission_lines()
+        )
+    }
+
     /// Describes the owner's approval, probation and pending votes. Each line starts with a line break.
     fn admission_lines(&self) -> String {
         let approval = |vote: &PowerLimitBody| format!("\nvotes for power limit {} of {}", vote.power_max, vote.owner);
@@ -209,6 +229,22 @@ struct ShownSet {
     cutoff: u64,
     hash: String,
     members: Vec<MemberBody>,
+}
+
+impl ShownSet {
+    fn text(&self) -> String {
+        let rows = self.members.iter().zip(0..).map(|(member, index)| {
+            let MemberBody { owner, node_name, power, reputation, turns_led, turns_missed, .. } = member;
+            format!(
+                "\n{index:>5}  {power:>12}  {reputation:>5}/1024  {turns_led:>6}  {turns_missed:>6}  {node_name:<20}  {owner}"
+            )
+        });
+        let head = format!(
+            "epoch {}  cut-off {}  hash {}\nINDEX         POWER  REPUTATION     LED  MISSED  NODE                  OWNER",
+            self.epoch, self.cutoff, self.hash
+        );
+        std::iter::once(head).chain(rows).collect()
+    }
 }
 
 impl StakeCommand {
@@ -281,6 +317,7 @@ impl ProveKeyArgs {
             let invalid = |_| CliError::Failed("the node returned an invalid block hash".to_owned());
             (chain.finalized_height, block.map_err(invalid)?)
         };
+
         let folder = SignerFolder::open(&self.data_dir, &self.volume_id).map_err(CliError::stopped)?;
         let key = folder.consensus_key().map_err(CliError::stopped)?;
         let proof = ProofFile {
@@ -316,25 +353,7 @@ impl ShowArgs {
             capacity_vote: found.capacity_vote.map(CapacityBody::from),
             height: found.height,
         };
-        self.output.print(&shown, |shown| {
-            let validator = if shown.registered {
-                format!("validator {} {}  key {}", shown.node_name, shown.status, shown.consensus_key)
-            } else {
-                "no validator".to_owned()
-            };
-            let unbonding: Vec<String> =
-                shown.unbonding.iter().map(|(epoch, amount)| format!("{amount} until epoch {epoch}")).collect();
-            format!(
-                "{validator}\nstake {}  unbonding [{}]  granted power {}  turns led {} missed {}  (height {}){}",
-                shown.reserved_stake,
-                unbonding.join(", "),
-                shown.granted_power,
-                shown.turns_led,
-                shown.turns_missed,
-                shown.height,
-                shown.admission_lines()
-            )
-        })
+        self.output.print(&shown, ShownValidator::text)
     }
 }
 
@@ -348,16 +367,6 @@ impl SetArgs {
             hash: hex::encode(set.hash),
             members: set.members.into_iter().map(MemberBody::from).collect(),
         };
-        self.output.print(&shown, |set| {
-            let rows = set.members.iter().zip(0..).map(|(member, index)| {
-                let MemberBody { owner, node_name, power, reputation, turns_led, turns_missed, .. } = member;
-                format!("\n{index:>5}  {power:>12}  {reputation:>5}/1024  {turns_led:>6}  {turns_missed:>6}  {node_name:<20}  {owner}")
-            });
-            let head = format!(
-                "epoch {}  cut-off {}  hash {}\nINDEX         POWER  REPUTATION     LED  MISSED  NODE                  OWNER",
-                set.epoch, set.cutoff, set.hash
-            );
-            std::iter::once(head).chain(rows).collect()
-        })
+        self.output.print(&shown, ShownSet::text)
     }
 }

@@ -122,6 +122,7 @@ impl VerifyCommand {
     /// Runs the command.
     pub fn run(self) -> Result<(), CliError> {
         let start = Instant::now();
+
         let directory = self.database.directory()?;
         let files = check_files(&directory).map_err(CliError::stopped)?;
         let report = self.database.replay(&directory, Depth::Everything)?;
@@ -130,6 +131,7 @@ impl VerifyCommand {
             ConservationError::Storage(error) => CliError::stopped(error),
             error => stopped(ExitReason::DatabaseCorrupt, &error),
         })?;
+
         let ReplayReport { chain, .. } = report;
         let document = serde_json::json!({
             "oldestHeight": report.oldest,

@@ -69,13 +69,15 @@ pub struct ParametersArgs {
 impl ApproveArgs {
     pub(super) async fn run(self) -> Result<(), CliError> {
         let ballot = Ballot::ApproveValidator { owner: address::parse(&self.owner)?, power_max: self.power };
-        if current_policy(&self.submission.node.connect().await?.chain().await?)?.admission == Admission::Stake {
+        let chain = self.submission.node.connect().await?.chain().await?;
+        if current_policy(&chain)?.admission == Admission::Stake {
             return Err(CliError::Failed(
                 "this chain admits validators by stake, so an approval has no effect; to require approval, vote with \
                  `validator approve-policy --admission approval`"
                     .to_owned(),
             ));
         }
+
         let content = |_| Content::new(AnyAction::Ballot(ballot), self.owner.parse().into_iter().collect());
         self.submission.submit_with(&content).await
     }
@@ -138,6 +140,7 @@ fn wanted_parameters(file: &Path, present: Option<v1::EventParameters>) -> Resul
     // Parse the file alone first, to report unknown names and wrong types.
     files::read_json::<Parameters>(file, what)?;
     let named: serde_json::Map<String, serde_json::Value> = files::read_json(file, what)?;
+
     let present = present.map_or_else(Parameters::default, |present| Parameters {
         epoch_blocks: present.epoch_blocks,
         unbonding_epochs: present.unbonding_epochs,
@@ -149,6 +152,7 @@ fn wanted_parameters(file: &Path, present: Option<v1::EventParameters>) -> Resul
     for (name, value) in named {
         wanted[name] = value;
     }
+
     let mut wanted: Parameters = serde_json::from_value(wanted).map_err(CliError::failed)?;
     // The version never decreases. A lower value means that the file was written before an upgrade.
     wanted.protocol_version = wanted.protocol_version.max(present.protocol_version);

@@ -152,8 +152,9 @@ impl StatusArgs {
                 ("Unknown", None, None, "its nonce is used; repeat its command with an archive node".to_owned())
             }
         };
-        let (height, transactions) =
-            (receipt.map(|receipt| receipt.height), status.transactions.iter().map(ToString::to_string).collect());
+
+        let height = receipt.map(|receipt| receipt.height);
+        let transactions = status.transactions.iter().map(ToString::to_string).collect();
         let shown = Shown { id: &self.id, state, reason, nonce: status.nonce, height, transactions };
         self.output.print(&shown, |_| format!("{state}: {detail}"))
     }
@@ -162,15 +163,18 @@ impl StatusArgs {
 impl CancelArgs {
     pub(super) async fn run(self) -> Result<(), CliError> {
         let StatusArgs { id, signing, store, .. } = &self.payment;
-        let (keys, store) = (signing.open(self.sponsor.as_deref())?, store.open_existing(signing).await?);
+        let keys = signing.open(self.sponsor.as_deref())?;
+        let store = store.open_existing(signing).await?;
         // A mistyped ID, or the wrong account, would otherwise be reported as not applied.
         if !self.unused {
             self.payment.find(&store, keys.account).await?;
         }
+
         // The wallet must not deliver the payment before it has stored the cancellation.
         let builder = keys.wallet(self.node.connect().await?)?.store(store).start_with_first_call();
         let wallet = builder.open().await.map_err(CliError::failed)?;
         let status = wallet.cancel(id, Some(Duration::from_secs(self.wait))).await.map_err(CliError::failed)?;
+
         self.payment.print(&status)?;
         match status.state {
             PaymentState::Applied(_) => Err(CliError::failed("it is too late to cancel: the transaction was applied")),

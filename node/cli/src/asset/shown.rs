@@ -45,26 +45,14 @@ impl ShowArgs {
         let AtHeight { value: asset, height } = query.node.connect().await?.asset(id, query.height).await?;
         let mut document = document(id, &asset);
         document["height"] = json!(height);
-        query.output.print(&document, |_| {
-            let AssetDefinition { code, decimals, cap, powers, roles } = asset.definition;
-            let amount = |units| format!("{} ({units} base units)", format_decimal(units, decimals));
-            let rows = [
-                ("asset", id.to_string()),
-                ("code", title(code, asset.issuer)),
-                ("supply", amount(asset.supply)),
-                ("cap", amount(cap)),
-                ("powers", powers_text(powers)),
-                ("paused", asset.paused.to_string()),
-            ];
-            let rows = rows.into_iter().chain(named_roles(roles).map(|(name, account)| (name, account.to_bech32m())));
-            rows.map(|(name, value)| format!("{name:<14}{value}")).collect::<Vec<_>>().join("\n")
-        })
+        query.output.print(&document, |_| text(id, &asset))
     }
 }
 
 impl ListArgs {
     pub(super) async fn run(self) -> Result<(), CliError> {
-        let (client, mut assets) = (self.node.connect().await?, Vec::<(AssetId, Asset)>::new());
+        let client = self.node.connect().await?;
+        let mut assets: Vec<(AssetId, Asset)> = Vec::new();
         let height = loop {
             let page = client.assets(assets.last().map_or(AssetId::COIN, |(id, _)| *id)).await?;
             if page.value.is_empty() {
@@ -72,13 +60,10 @@ impl ListArgs {
             }
             assets.extend(page.value);
         };
+
         let documents: Vec<_> = assets.iter().map(|(id, asset)| document(*id, asset)).collect();
         self.output.print(&json!({"assets": documents, "height": height}), |_| {
-            let rows = assets.iter().map(|(id, Asset { issuer, definition, supply, paused })| {
-                let (supply, note) =
-                    (format_decimal(*supply, definition.decimals), if *paused { "  paused" } else { "" });
-                format!("\n{id:>5}  {supply:>20}  {:<12}  {}{note}", definition.code, issuer.to_bech32m())
-            });
+            let rows = assets.iter().map(|(id, asset)| list_row(*id, asset));
             std::iter::once("ASSET                SUPPLY  CODE          ISSUER".to_owned()).chain(rows).collect()
         })
     }
@@ -91,17 +76,41 @@ impl BalanceArgs {
         let Asset { issuer, definition, .. } = client.asset(asset, query.height).await?.value;
         let AtHeight { value: Holding { balance, allowed, frozen, .. }, height } =
             client.holding(asset, holder, query.height).await?;
+
         let document = json!({
             "asset": asset.0, "address": holder.to_string(), "balance": balance.to_string(), "allowed": allowed,
             "frozen": frozen, "height": height,
         });
         query.output.print(&document, |_| {
-            let (amount, title) = (format_decimal(balance, definition.decimals), title(definition.code, issuer));
+            let amount = format_decimal(balance, definition.decimals);
+            let title = title(definition.code, issuer);
             let frozen = if frozen { ", frozen" } else { "" };
             let excluded = if definition.powers.allowlist && !allowed { ", not on the allowlist" } else { "" };
             format!("{amount} {title}{frozen}{excluded}  ({balance} base units, height {height})")
         })
     }
+}
+
+fn text(id: AssetId, asset: &Asset) -> String {
+    let AssetDefinition { code, decimals, cap, powers, roles } = asset.definition;
+    let amount = |units| format!("{} ({units} base units)", format_decimal(units, decimals));
+    let rows = [
+        ("asset", id.to_string()),
+        ("code", title(code, asset.issuer)),
+        ("supply", amount(asset.supply)),
+        ("cap", amount(cap)),
+        ("powers", powers_text(powers)),
+        ("paused", asset.paused.to_string()),
+    ];
+    let rows = rows.into_iter().chain(named_roles(roles).map(|(name, account)| (name, account.to_bech32m())));
+    rows.map(|(name, value)| format!("{name:<14}{value}")).collect::<Vec<_>>().join("\n")
+}
+
+/// Begins with a line break.
+fn list_row(id: AssetId, Asset { issuer, definition, supply, paused }: &Asset) -> String {
+    let supply = format_decimal(*supply, definition.decimals);
+    let note = if *paused { "  paused" } else { "" };
+    format!("\n{id:>5}  {supply:>20}  {:<12}  {}{note}", definition.code, issuer.to_bech32m())
 }
 
 fn document(id: AssetId, asset: &Asset) -> Value {

@@ -98,6 +98,7 @@ pub(super) fn text(shown: &Shown) -> String {
         format!("document {}", shown.hash),
     ];
     let is_quorum = |part: u64, total: u64| Thresholds::of(total).is_quorum(part);
+
     if let Some((reporting, total)) = shown.reporting_power {
         lines.push(format!("reported by validators with {reporting} of {total} voting power"));
         if is_quorum(reporting, total) {
@@ -107,9 +108,11 @@ pub(super) fn text(shown: &Shown) -> String {
     if shown.may_lose_finality {
         lines.push("IT MAY LOSE FINALITY: blocks above this height may have been final".to_owned());
     }
+
     for ShownValidator { name, owner, public_key, power } in &shown.validators {
         lines.push(format!("validator {name}  power {power}\n  owner {owner}\n  key   {public_key}"));
     }
+
     lines.extend(shown.signers.iter().map(|signer| format!("signed by {signer}")));
     for MissingOwner { name, threshold, keys } in &shown.missing {
         lines.push(format!("missing: the owner of {name}, which needs {threshold} of {}", keys.join(", ")));

@@ -93,7 +93,9 @@ impl AgreedDocument {
     /// Stores the document that these owners have just signed.
     fn store(&self, signed: &CheckedRestart, owners: &[Address]) -> Result<(), CliError> {
         files::replace(&self.document, &signed.document.to_file())?;
-        let (hash, owners) = (signed.hash, owners.iter().map(ToString::to_string).collect::<Vec<_>>());
+
+        let hash = signed.hash;
+        let owners: Vec<_> = owners.iter().map(ToString::to_string).collect();
         let document = json!({ "owner": owners.first(), "owners": owners, "hash": hash.to_string() });
         let lines = owners.iter().map(|owner| format!("key {owner} has signed document {hash}"));
         self.output.print(&document, |_| lines.collect::<Vec<_>>().join("\n"))
@@ -122,7 +124,8 @@ impl PrepareArgs {
 
 impl AttachArgs {
     pub(super) fn run(self) -> Result<(), CliError> {
-        let (owner, signature) = (address::parse(&self.owner)?, read_signature(&self.signature)?);
+        let owner = address::parse(&self.owner)?;
+        let signature = read_signature(&self.signature)?;
         let signed = self.agreed.read()?.attach(owner, signature).map_err(CliError::failed)?;
         self.agreed.store(&signed, &[owner])
     }

@@ -119,9 +119,11 @@ async fn print_json<R: Report>(mut out: impl Write, report: &R, mut rows: Rows<R
         fields["complete"] = json!(gaps.is_empty());
         fields["gaps"] = gaps.iter().map(|gap| json!({"reason": gap.reason, "message": gap.message})).collect();
     }
+
     writeln!(out, "{{")?;
     set_fields(&fields).try_for_each(|(name, value)| writeln!(out, "  \"{name}\": {value},"))?;
     write!(out, "  \"{name}\": [")?;
+
     let mut separator = "";
     while let Some(row) = rows.try_next().await? {
         write!(out, "{separator}\n    {}", set_fields(&report.json(&row)).collect::<Value>())?;
@@ -144,6 +146,7 @@ async fn print_csv<R: Report>(out: impl Write, report: &R, mut rows: Rows<R::Row
             if SIGNED_COLUMNS.contains(column) { Cell::Number(text) } else { Cell::Text(text) }
         }))
     };
+
     let [first, last] = report.csv_frame();
     let gaps = gaps(report).map(|gap| vec![("kind", "INCOMPLETE".to_owned()), ("reference", gap)]);
     gaps.chain(first).try_for_each(&mut write)?;

@@ -38,7 +38,8 @@ impl StatementCommand {
             .statement(address, asset, period.read().map_err(CliError::failed)?)
             .await
             .map_err(explain)?;
-        let (heights, balances) = ([from_height, to_height], [opening_balance, closing_balance]);
+        let heights = [from_height, to_height];
+        let balances = [opening_balance, closing_balance];
         report.print(&Summary { address, unit, heights, balances, gaps }, movements).await
     }
 }
@@ -99,7 +100,8 @@ impl Report for Summary {
             self.balances.map(|balance| balance.map_or_else(|| "unknown".to_owned(), |units| amount(self.unit, units)));
         let heights =
             if let [Some(from), Some(to)] = self.heights { format!("{from} to {to}") } else { "none".to_owned() };
-        let (account, asset) = (self.address.to_bech32m(), unit_text(self.unit));
+        let account = self.address.to_bech32m();
+        let asset = unit_text(self.unit);
         let columns = line(["TIME", "KIND", "AMOUNT", "BALANCE", "COUNTERPARTY", "REFERENCE"]);
         (
             format!("Account: {account}\nAsset: {asset}\nHeights: {heights}\nOpening balance: {opening}\n\n{columns}"),
@@ -137,7 +139,8 @@ impl Report for Summary {
     }
 
     fn csv_frame(&self) -> [Option<Record>; 2] {
-        let ([from, to], [opening, closing]) = (self.heights, self.balances);
+        let [from, to] = self.heights;
+        let [opening, closing] = self.balances;
         [Some(self.record("OpeningBalance", from, opening)), Some(self.record("ClosingBalance", to, closing))]
     }
 
