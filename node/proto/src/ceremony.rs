@@ -3,6 +3,8 @@
 //! A genesis is identified by the SHA-256 of its exact bytes, so any reader of the file can compute its identity. It is
 //! written once and never serialized again.
 
+use std::collections::BTreeSet;
+
 use ed25519_zebra::{Signature, SigningKey, VerificationKey};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -208,14 +210,17 @@ pub fn derive_owner_key(seed: &[u8; 32], validator: &str) -> [u8; 32] {
 
 /// True if `text` is a valid chain ID.
 pub fn is_chain_id(text: &str) -> bool {
-    (1..=CHAIN_ID_MAX_BYTES).contains(&text.len())
-        && text.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
+    (1..=CHAIN_ID_MAX_BYTES).contains(&text.len()) && text.bytes().all(is_name_byte)
+}
+
+fn is_name_byte(byte: u8) -> bool {
+    byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-'
 }
 
 /// True for a DNS label: 1 to 63 of `a-z`, `0-9` and `-`, not at the ends.
 pub fn is_node_name(text: &str) -> bool {
     (1..=NODE_NAME_MAX_BYTES).contains(&text.len())
-        && text.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
+        && text.bytes().all(is_name_byte)
         && !text.starts_with('-')
         && !text.ends_with('-')
 }
@@ -294,11 +299,19 @@ impl Genesis {
             return Err(CeremonyError::ValidatorCount(self.validators.len()));
         }
         self.parameters.check()?;
-        let mut names = std::collections::BTreeSet::new();
-        let mut owners = std::collections::BTreeSet::new();
-        let mut keys = std::collections::BTreeSet::new();
+
+        let stakes = self.check_validators()?;
+        self.check_accounts(stakes)
+    }
+
+    /// Returns the sum of the validators' stakes.
+    fn check_validators(&self) -> Result<u64, CeremonyError> {
+        let mut names = BTreeSet::new();
+        let mut owners = BTreeSet::new();
+        let mut keys = BTreeSet::new();
         let mut total_power: u64 = 0;
         let mut supply: u64 = 0;
+
         for validator in &self.validators {
             let fail = |what: &str| CeremonyError::Validator { name: validator.name.clone(), what: what.to_owned() };
             let key = verify_possession(&validator.public_key, &validator.proof_of_possession, &self.chain_id)?;
@@ -308,25 +321,35 @@ impl Genesis {
             if !keys.insert(key) {
                 return Err(fail("its key is also used by another validator"));
             }
+
             let owner = validator.owner(key).ok_or_else(|| fail("its owner is not 64 lower-case hex digits"))?;
             if !owners.insert(owner) {
                 return Err(fail("its owner already owns another validator; an account can own at most one"));
             }
+
             let power = validator.power().ok_or_else(|| fail("its power must be a positive decimal number"))?;
             total_power = add_within_63_bits(total_power, power).ok_or_else(|| fail("the total power is too large"))?;
+
             let stake = validator.stake().ok_or_else(|| fail("its stake is not a decimal number"))?;
             if validator.granted_power(&self.parameters).is_none() {
                 return Err(fail("its stake is worth more than its power"));
             }
             supply = add_within_63_bits(supply, stake).ok_or_else(|| fail("the total supply is too large"))?;
         }
-        let mut addresses = std::collections::BTreeSet::new();
+        Ok(supply)
+    }
+
+    /// `stakes` is the part of the supply that no account's balance includes.
+    fn check_accounts(&self, stakes: u64) -> Result<(), CeremonyError> {
+        let mut supply = stakes;
+        let mut addresses = BTreeSet::new();
         for account in &self.accounts {
             let fail = |what: &str| CeremonyError::Account { address: account.address.clone(), what: what.to_owned() };
             let address = decode_hex::<32>(&account.address).ok_or_else(|| fail("not 64 lower-case hex digits"))?;
             if !addresses.insert(address) {
                 return Err(fail("it is listed twice"));
             }
+
             let balance = parse_decimal(&account.balance).ok_or_else(|| fail("its balance is not a decimal number"))?;
             supply = add_within_63_bits(supply, balance).ok_or_else(|| fail("the total supply is too large"))?;
         }

@@ -45,11 +45,15 @@ pub mod port {
     /// Returns the address to bind. `[::]` means all IPv4 and IPv6 addresses of the host. It becomes `0.0.0.0` if the
     /// host has no IPv6, or if its IPv6 sockets do not also accept IPv4.
     pub fn on_this_host(address: SocketAddr) -> SocketAddr {
-        let has_both = || std::fs::read_to_string("/proc/sys/net/ipv6/bindv6only").is_ok_and(|only| only.trim() == "0");
-        if address.ip() == IpAddr::V6(Ipv6Addr::UNSPECIFIED) && !has_both() {
+        if address.ip() == IpAddr::V6(Ipv6Addr::UNSPECIFIED) && !is_dual_stack() {
             return SocketAddr::from((Ipv4Addr::UNSPECIFIED, address.port()));
         }
         address
+    }
+
+    /// True if the host's IPv6 sockets also accept IPv4.
+    fn is_dual_stack() -> bool {
+        std::fs::read_to_string("/proc/sys/net/ipv6/bindv6only").is_ok_and(|only| only.trim() == "0")
     }
 
     /// Peer gRPC over mutual TLS.

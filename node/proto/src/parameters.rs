@@ -15,6 +15,8 @@ pub const EPOCH_BLOCKS_MAX: u64 = 1 << 20;
 pub const UNBONDING_EPOCHS_MAX: u32 = 1_024;
 /// Maximum stake per unit of power. A JSON number can represent it exactly.
 pub const STAKE_PER_POWER_MAX: u64 = 1 << 53;
+/// The whole stake, in thousandths.
+const SLASH_PER_MILLE_MAX: u16 = 1_000;
 /// A trust period that outlasts a weekend: a light client that ran on Friday can run at the same time on Monday.
 pub const TRUST_PERIOD_RECOMMENDED: Duration = Duration::from_hours(72);
 
@@ -90,33 +92,29 @@ impl Parameters {
     /// Checks every range.
     pub fn check(&self) -> Result<(), ParametersError> {
         let Self { epoch_blocks, unbonding_epochs, stake_per_power, slash_per_mille, protocol_version } = *self;
-        let rules = [
-            (
-                "epochBlocks",
-                epoch_blocks,
-                (EPOCH_BLOCKS_MIN..=EPOCH_BLOCKS_MAX).contains(&epoch_blocks)
-                    && epoch_blocks.is_multiple_of(CHECKPOINT_BLOCKS),
-                "it must be a multiple of 16 between 32 and 1048576",
-            ),
-            (
-                "unbondingEpochs",
-                unbonding_epochs.into(),
-                (1..=UNBONDING_EPOCHS_MAX).contains(&unbonding_epochs),
-                "it must be 1 to 1024",
-            ),
-            (
-                "stakePerPower",
-                stake_per_power,
-                (1..=STAKE_PER_POWER_MAX).contains(&stake_per_power),
-                "it must be 1 to 2^53",
-            ),
-            ("slashPerMille", slash_per_mille.into(), slash_per_mille <= 1_000, "it must be at most 1000"),
-            ("protocolVersion", protocol_version.into(), protocol_version >= 1, "it must be at least 1"),
-        ];
-        match rules.into_iter().find(|(_, _, holds, _)| !holds) {
-            Some((field, found, _, rule)) => Err(ParametersError { field, found, rule }),
-            None => Ok(()),
+
+        let is_epoch_in_range = (EPOCH_BLOCKS_MIN..=EPOCH_BLOCKS_MAX).contains(&epoch_blocks);
+        if !is_epoch_in_range || !epoch_blocks.is_multiple_of(CHECKPOINT_BLOCKS) {
+            let rule = "it must be a multiple of 16 between 32 and 1048576";
+            return Err(ParametersError { field: "epochBlocks", found: epoch_blocks, rule });
         }
+        if !(1..=UNBONDING_EPOCHS_MAX).contains(&unbonding_epochs) {
+            let rule = "it must be 1 to 1024";
+            return Err(ParametersError { field: "unbondingEpochs", found: unbonding_epochs.into(), rule });
+        }
+        if !(1..=STAKE_PER_POWER_MAX).contains(&stake_per_power) {
+            let rule = "it must be 1 to 2^53";
+            return Err(ParametersError { field: "stakePerPower", found: stake_per_power, rule });
+        }
+        if slash_per_mille > SLASH_PER_MILLE_MAX {
+            let rule = "it must be at most 1000";
+            return Err(ParametersError { field: "slashPerMille", found: slash_per_mille.into(), rule });
+        }
+        if protocol_version == 0 {
+            let rule = "it must be at least 1";
+            return Err(ParametersError { field: "protocolVersion", found: protocol_version.into(), rule });
+        }
+        Ok(())
     }
 
     /// The fields in order, big-endian.
