@@ -33,15 +33,32 @@ pub struct ConnectionString {
     pub(crate) files: TlsFiles,
 }
 
-/// One parameter: its text in the connection string, its name and its decoded value.
-type Parameter<'a> = (&'a str, &'a str, String);
+/// A connection string, divided so that parameters can be removed from it.
+struct Parts<'a> {
+    /// The text before the parameters.
+    start: &'a str,
+    separator: &'static str,
+    parameters: Vec<Parameter<'a>>,
+}
+
+struct Parameter<'a> {
+    /// The parameter's text in the connection string.
+    written: &'a str,
+    name: &'a str,
+    /// The decoded value.
+    value: String,
+}
 
 impl ConnectionString {
     /// Parses `text`. Its TLS files take precedence over `files`. No error repeats a value, which could be a password.
     pub fn parse(text: &str, mut files: TlsFiles) -> Result<Self, String> {
-        let (start, separator, parameters) = split(text.trim());
-        let (mut rest, mut mode, mut certificate, mut key) = (Vec::new(), None, None, None);
-        for (written, name, value) in parameters {
+        let Parts { start, separator, parameters } = split(text.trim());
+
+        let mut rest = Vec::new();
+        let mut mode = None;
+        let mut certificate = None;
+        let mut key = None;
+        for Parameter { written, name, value } in parameters {
             match name {
                 "sslmode" => mode = Some(value),
                 "ssl" if value == "true" => mode = Some("require".to_owned()),
@@ -53,10 +70,12 @@ impl ConnectionString {
                 _ => rest.push(written),
             }
         }
+
         if certificate.is_some() != key.is_some() {
             return Err("the database URL must have both sslcert and sslkey, or neither".to_owned());
         }
         files.identity = certificate.zip(key).or(files.identity);
+
         let (ssl_mode, verification) = match mode.as_deref() {
             Some("disable") => (SslMode::Disable, Verification::Opportunistic),
             None | Some("allow" | "prefer") => (SslMode::Prefer, Verification::Opportunistic),
@@ -66,6 +85,7 @@ impl ConnectionString {
                 return Err("sslmode must be disable, allow, prefer, require, verify-ca or verify-full".to_owned());
             }
         };
+
         let config = format!("{start}{}", rest.join(separator)).parse::<Config>();
         let mut config = config.map_err(|error| format!("invalid database URL: {}", with_cause(&error)))?;
         config.ssl_mode(ssl_mode);
@@ -81,22 +101,34 @@ fn existing(path: String, own: Option<&std::path::Path>) -> Result<PathBuf, Stri
     found.ok_or_else(|| format!("sslrootcert names {}, which does not exist", path.display()))
 }
 
-/// Returns the text before the parameters, their separator, and the parameters.
-fn split(text: &str) -> (&str, &'static str, Vec<Parameter<'_>>) {
-    if !text.starts_with("postgres://") && !text.starts_with("postgresql://") {
-        let mut rest = text;
-        let pairs = std::iter::from_fn(|| take_pair(&mut rest)).collect();
-        // `tokio-postgres` explains what is wrong with a malformed string.
-        return if rest.trim().is_empty() { ("", " ", pairs) } else { (text, " ", Vec::new()) };
-    }
+fn split(text: &str) -> Parts<'_> {
+    let is_url = text.starts_with("postgres://") || text.starts_with("postgresql://");
+    if is_url { split_url(text) } else { split_pairs(text) }
+}
+
+fn split_url(text: &str) -> Parts<'_> {
     // A password may contain a question mark.
     let host = text.find('@').unwrap_or(0);
-    let (start, query) = text.split_at(text[host..].find('?').map_or(text.len(), |at| host + at + 1));
-    let parameters = query.split('&').filter(|written| !written.is_empty()).map(|written| {
-        let (name, value) = written.split_once('=').unwrap_or((written, ""));
-        (written, name, percent_decode_str(value).decode_utf8_lossy().into_owned())
-    });
-    (start, "&", parameters.collect())
+    let query_start = text[host..].find('?').map_or(text.len(), |at| host + at + 1);
+    let (start, query) = text.split_at(query_start);
+
+    let parameters = query.split('&').filter(|written| !written.is_empty()).map(url_parameter).collect();
+    Parts { start, separator: "&", parameters }
+}
+
+fn url_parameter(written: &str) -> Parameter<'_> {
+    let (name, value) = written.split_once('=').unwrap_or((written, ""));
+    Parameter { written, name, value: percent_decode_str(value).decode_utf8_lossy().into_owned() }
+}
+
+fn split_pairs(text: &str) -> Parts<'_> {
+    let mut rest = text;
+    let parameters = std::iter::from_fn(|| take_pair(&mut rest)).collect();
+    if !rest.trim().is_empty() {
+        // `tokio-postgres` explains what is wrong with a malformed string.
+        return Parts { start: text, separator: " ", parameters: Vec::new() };
+    }
+    Parts { start: "", separator: " ", parameters }
 }
 
 /// Removes the first `name=value` from `rest`. A value may be in single quotes, and a backslash escapes a character.
@@ -105,7 +137,9 @@ fn take_pair<'a>(rest: &mut &'a str) -> Option<Parameter<'a>> {
     let (name, after) = text.split_once('=')?;
     let after = after.trim_start();
     let is_quoted = after.starts_with('\'');
-    let (mut characters, mut value) = (after[usize::from(is_quoted)..].chars(), String::new());
+
+    let mut characters = after[usize::from(is_quoted)..].chars();
+    let mut value = String::new();
     loop {
         match characters.next() {
             Some('\\') => value.push(characters.next()?),
@@ -115,8 +149,9 @@ fn take_pair<'a>(rest: &mut &'a str) -> Option<Parameter<'a>> {
             _ => break,
         }
     }
+
     *rest = characters.as_str();
-    Some((&text[..text.len() - rest.len()], name.trim_end(), value))
+    Some(Parameter { written: &text[..text.len() - rest.len()], name: name.trim_end(), value })
 }
 
 #[cfg(test)]

@@ -51,37 +51,45 @@ impl Connection {
         config.application_name(config.get_application_name().unwrap_or(application).to_owned());
         config.keepalives_idle(KEEPALIVE_INTERVAL).keepalives_interval(KEEPALIVE_INTERVAL);
         config.tcp_user_timeout(DEAD_PEER_TIMEOUT);
+
         let no_files = TlsFiles::default();
         let files = if config.get_ssl_mode() == SslMode::Disable { &no_files } else { &settings.files };
         let (client, connection) = config.connect(MakeRustlsConnect::new(tls(files, settings.verification)?)).await?;
+
         let mut task = JoinSet::new();
         task.spawn(connection);
         Ok(Self { client, _task: task })
     }
 }
 
+fn refused(what: &dyn std::fmt::Display) -> TlsError {
+    TlsError(format!("cannot configure TLS: {what}"))
+}
+
+fn root_store(certificates: Vec<CertificateDer<'static>>) -> RootCertStore {
+    let mut store = RootCertStore::empty();
+    store.add_parsable_certificates(certificates);
+    store
+}
+
 fn tls(files: &TlsFiles, verification: Verification) -> Result<ClientConfig, TlsError> {
-    let refused = |what: &dyn std::fmt::Display| TlsError(format!("cannot configure TLS: {what}"));
-    let store = |certificates: Vec<CertificateDer<'static>>| {
-        let mut store = RootCertStore::empty();
-        store.add_parsable_certificates(certificates);
-        store
-    };
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let algorithms = provider.signature_verification_algorithms;
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let builder = builder.map_err(|error| refused(&error))?;
+
     let builder = match (verification, files.ca()) {
         (Verification::Full, _) | (Verification::Opportunistic, Some(_)) => {
-            builder.with_root_certificates(store(files.roots()?))
+            builder.with_root_certificates(root_store(files.roots()?))
         }
         // Anyone can get a certificate from a public CA, so only a private one can stand in for the host name.
         (Verification::Chain, None) => return Err(refused(&"sslmode=verify-ca needs the server's CA certificate")),
         (Verification::Chain | Verification::Opportunistic, ca) => {
-            let roots = ca.map(tls::certificates).transpose()?.map(store);
+            let roots = ca.map(tls::certificates).transpose()?.map(root_store);
             builder.dangerous().with_custom_certificate_verifier(Arc::new(AnyName { roots, algorithms }))
         }
     };
+
     let Some((certificate, key)) = &files.identity else { return Ok(builder.with_no_client_auth()) };
     let no_key = |_| refused(&format!("{} does not hold an unencrypted PEM key", key.display()));
     let key = PrivateKeyDer::from_pem_slice(tls::read(key)?.as_bytes()).map_err(no_key)?;

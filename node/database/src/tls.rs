@@ -35,6 +35,14 @@ pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsErro
     found.ok().filter(|found| !found.is_empty()).ok_or_else(none)
 }
 
+fn to_pem(certificate: &CertificateDer<'_>) -> String {
+    /// This many bytes are one line of 64 characters.
+    const LINE_BYTES: usize = 48;
+
+    let lines: Vec<_> = certificate.chunks(LINE_BYTES).map(|line| BASE64_STANDARD.encode(line)).collect();
+    ["-----BEGIN CERTIFICATE-----\n", &lines.join("\n"), "\n-----END CERTIFICATE-----\n"].concat()
+}
+
 impl TlsFiles {
     /// The CA file, if it exists.
     pub fn ca(&self) -> Option<&Path> {
@@ -58,12 +66,7 @@ impl TlsFiles {
 
     /// [`Self::roots`] as PEM.
     pub fn roots_pem(&self) -> Result<String, TlsError> {
-        let lines = |root: &CertificateDer<'_>| {
-            // 48 bytes are one line of 64 characters.
-            let body = root.chunks(48).map(|line| BASE64_STANDARD.encode(line)).collect::<Vec<_>>().join("\n");
-            ["-----BEGIN CERTIFICATE-----\n", &body, "\n-----END CERTIFICATE-----\n"].concat()
-        };
-        Ok(self.roots()?.iter().map(lines).collect())
+        Ok(self.roots()?.iter().map(to_pem).collect())
     }
 
     /// The client certificate and its key, as PEM.
