@@ -30,6 +30,7 @@ pub fn start(format: LogFormat) {
         Ok(filter) => (filter, None),
         Err(error) => (EnvFilter::new(DEFAULT_FILTER), Some(error)),
     };
+
     let registry = tracing_subscriber::registry().with(filter);
     // Internal errors are not logged: reporting a failed write to standard error on standard error would panic.
     let started = match format {
@@ -51,6 +52,7 @@ pub fn start(format: LogFormat) {
     if started.is_err() {
         return;
     }
+
     if format == LogFormat::Json {
         log_panics();
     }

@@ -30,15 +30,8 @@ impl Registry {
     /// Registers a collector. Fails if one of its metric names is already registered.
     pub fn register(&self, collector: Box<dyn Collector>) -> Result<(), prometheus::Error> {
         let labels = collector.desc().first().map(|metric| metric.variable_labels.join(", ")).unwrap_or_default();
-        let row = |family: &MetricFamily| {
-            let kind = match family.get_field_type() {
-                MetricType::COUNTER => "counter",
-                MetricType::HISTOGRAM => "histogram",
-                _ => "gauge",
-            };
-            format!("| `{}` | {kind} | {labels} | {} |", family.name(), family.help())
-        };
-        let rows: Vec<String> = collector.collect().iter().map(row).collect();
+        let rows: Vec<String> = collector.collect().iter().map(|family| table_row(family, &labels)).collect();
+
         self.metrics.register(collector)?;
         self.rows.lock().unwrap_or_else(PoisonError::into_inner).extend(rows);
         Ok(())
@@ -55,4 +48,13 @@ impl Registry {
         rows.sort_unstable();
         rows.join("\n") + "\n"
     }
+}
+
+fn table_row(family: &MetricFamily, labels: &str) -> String {
+    let kind = match family.get_field_type() {
+        MetricType::COUNTER => "counter",
+        MetricType::HISTOGRAM => "histogram",
+        _ => "gauge",
+    };
+    format!("| `{}` | {kind} | {labels} | {} |", family.name(), family.help())
 }

@@ -10,12 +10,17 @@ const RENAMED: [(&str, &str); 6] = [
     ("bizra_node::block", "bizra_node::block_store"),
 ];
 
+/// Splits a directive into its target and the rest, which has its span and level.
+fn split_target(directive: &str) -> (&str, &str) {
+    directive.split_at(directive.find(['[', '=']).unwrap_or(directive.len()))
+}
+
 /// Adds a directive with the current module path for each directive of the filter that selects a previous one.
 pub(crate) fn with_current_names(filter: &str) -> String {
-    let split = |directive| str::split_at(directive, str::find(directive, ['[', '=']).unwrap_or(directive.len()));
-    let mut directives: Vec<(&str, &str)> = filter.split(',').map(split).collect();
+    let mut directives: Vec<(&str, &str)> = filter.split(',').map(split_target).collect();
     // Of two directives with one target, the later one applies. That must be the more specific one, or one that the user wrote.
     directives.sort_by_key(|(target, _)| target.len());
+
     let mut added = Vec::new();
     for (target, rest) in directives {
         for (previous, current) in RENAMED {
