@@ -132,6 +132,7 @@ impl Address {
             Some(_) => return None,
             None => (keyspace, Tls::Unset),
         };
+
         let decode = |text: &str| Some(percent_encoding::percent_decode_str(text).decode_utf8().ok()?.into_owned());
         let login = match login {
             Some(login) => {
@@ -140,6 +141,7 @@ impl Address {
             }
             None => None,
         };
+
         let hosts: Vec<String> = hosts.split(',').map(str::to_owned).collect();
         let is_whole = !keyspace.is_empty() && hosts.iter().all(|host| !host.is_empty());
         is_whole.then(|| Self { hosts, login, keyspace: keyspace.to_owned(), tls })
@@ -156,6 +158,7 @@ impl Cassandra {
         let address = Address::parse(&self.url)
             .ok_or_else(|| SinkError::Refused("invalid database URL; use cassandra://user:password@host,host/keyspace, optionally with ?tls=true or ?tls=verify-ca, and percent-encode special characters".to_owned()))?;
         let tls = (address.tls != Tls::Unset || self.files.has_files()).then(|| self.tls(&address)).transpose()?;
+
         let mut builder = SessionBuilder::new()
             .known_nodes(&address.hosts)
             .use_keyspace(address.keyspace, false)
@@ -173,14 +176,21 @@ impl Cassandra {
         let any_name = address.tls == Tls::VerifyCa;
         let roots = if any_name { self.files.private_roots()? } else { self.files.roots()? };
         let hosts = address.hosts.clone();
+
         let build = || -> Result<SslConnectorBuilder, openssl::error::ErrorStack> {
-            let (mut tls, mut store) = (SslConnector::builder(SslMethod::tls_client())?, X509StoreBuilder::new()?);
+            let mut tls = SslConnector::builder(SslMethod::tls_client())?;
+            let mut store = X509StoreBuilder::new()?;
             roots.iter().flat_map(|root| X509::from_der(root)).try_for_each(|root| store.add_cert(root))?;
             tls.set_cert_store(store.build());
+
             tls.set_verify_callback(SslVerifyMode::PEER, move |is_valid, context| {
-                is_valid
-                    || (context.error().as_raw() == IP_ADDRESS_MISMATCH && (any_name || names_one_of(context, &hosts)))
+                if is_valid {
+                    return true;
+                }
+                let is_address_mismatch = context.error().as_raw() == IP_ADDRESS_MISMATCH;
+                is_address_mismatch && (any_name || names_one_of(context, &hosts))
             });
+
             if let Some((certificate, key)) = &self.files.identity {
                 tls.set_certificate_chain_file(certificate)?;
                 tls.set_private_key_file(key, SslFiletype::PEM)?;
@@ -197,6 +207,7 @@ impl Cassandra {
             session.query_unpaged(table, &[]).await?;
         }
         session.query_unpaged(BEGIN, (self.genesis_hash.0.as_slice(),)).await?;
+
         let mut position = Statement::new(POSITION);
         // Only serial consistency sees a position update that is still in progress.
         position.set_consistency(Consistency::Serial);
@@ -208,6 +219,7 @@ impl Cassandra {
             return Err(SinkError::Refused(what.to_owned()));
         }
         let hash = hash.and_then(|hash| hash.try_into().ok()).map(Digest);
+
         let mut insert = session.prepare(INSERT).await?;
         insert.set_is_idempotent(true);
         let advance = session.prepare(ADVANCE).await?;
@@ -239,24 +251,20 @@ pub struct CassandraSink {
 
 async fn insert(session: &Session, insert: &PreparedStatement, row: BlockStats) -> Result<(), SinkError> {
     let hour = row.time_milliseconds - row.time_milliseconds.rem_euclid(HOUR_MILLISECONDS);
-    let (hour, time) = (CqlTimestamp(hour), CqlTimestamp(row.time_milliseconds));
-    let (hash, parent) = (row.hash.0.as_slice(), row.parent.0.as_slice());
-    let (epoch, proposer, view, skipped_views) = (row.epoch, row.proposer, row.view, row.skipped_views);
-    let counts = (row.transactions, row.failed, row.skipped, row.batches);
     let values = (
-        hour,
+        CqlTimestamp(hour),
         row.height,
-        time,
-        hash,
-        parent,
-        epoch,
-        proposer,
-        view,
-        skipped_views,
-        counts.0,
-        counts.1,
-        counts.2,
-        counts.3,
+        CqlTimestamp(row.time_milliseconds),
+        row.hash.0.as_slice(),
+        row.parent.0.as_slice(),
+        row.epoch,
+        row.proposer,
+        row.view,
+        row.skipped_views,
+        row.transactions,
+        row.failed,
+        row.skipped,
+        row.batches,
         row.bytes,
     );
     session.execute_unpaged(insert, values).await?;
@@ -274,18 +282,23 @@ impl Sink for CassandraSink {
         blocks.iter().map(|whole| Ok(BlockStats::of(whole, &sink::events(whole)?))).collect()
     }
 
-    async fn write(&mut self, facts: Vec<BlockStats>, last: Tip) -> Result<u64, SinkError> {
-        let (written, session, statement) = (facts.len() as u64, &self.session, &self.insert);
-        futures::stream::iter(facts.into_iter().map(Ok))
+    async fn write(&mut self, stats: Vec<BlockStats>, last: Tip) -> Result<u64, SinkError> {
+        let written = stats.len() as u64;
+        let session = &self.session;
+        let statement = &self.insert;
+        futures::stream::iter(stats.into_iter().map(Ok))
             .try_for_each_concurrent(CONCURRENT_WRITES_MAX, |row| insert(session, statement, row))
             .await?;
+
         let before = self.position.height.cast_signed();
         let values = (last.height.cast_signed(), last.hash.0.as_slice(), before);
         let response = rows(self.session.execute_unpaged(&self.advance, values).await?)?;
         let response: Row = response.single_row().map_err(|error| unavailable(&error))?;
-        if response.columns.first() != Some(&Some(CqlValue::Boolean(true))) {
+        let is_applied = response.columns.first() == Some(&Some(CqlValue::Boolean(true)));
+        if !is_applied {
             return Err(SinkError::Overtaken);
         }
+
         self.position = last.into();
         Ok(written)
     }

@@ -144,13 +144,15 @@ impl CommandLine {
             Ok(runtime) => runtime,
             Err(error) => return failed(&error),
         };
+
         // Interrupting a write is safe: the next start resumes after the last completed write.
-        match runtime.block_on(async {
+        let result = runtime.block_on(async {
             tokio::select! {
                 result = self.command.run() => result,
                 () = terminated() => Ok(()),
             }
-        }) {
+        });
+        match result {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => failed(&*error),
         }
@@ -194,8 +196,13 @@ impl ChainArgs {
         let path = self.genesis.display();
         let file = std::fs::read(&self.genesis).map_err(|error| format!("cannot read {path}: {error}"))?;
         let genesis = Genesis::parse(&file).map_err(|error| format!("{path}: {error}"))?;
-        let (nodes, chain_id) = (self.nodes.clone(), genesis.chain_id.clone());
-        Ok((genesis, Source { nodes, chain_id, genesis_hash: Digest(genesis_hash(&file)) }))
+
+        let source = Source {
+            nodes: self.nodes.clone(),
+            chain_id: genesis.chain_id.clone(),
+            genesis_hash: Digest(genesis_hash(&file)),
+        };
+        Ok((genesis, source))
     }
 }
 
@@ -269,13 +276,16 @@ impl Command {
 /// The end of a rebuild waits for readers and drops many tables, so it may take this many times the usual timeout.
 const PUBLISH_TIMEOUTS: u32 = 10;
 
+const BYTES_PER_GIB: u64 = 1 << 30;
+
 impl PostgresArgs {
     async fn run(self, generation: Generation) -> Result<(), AnyError> {
         let Self { store, listen, keep_gib } = self;
         let (genesis, source) = store.chain.source()?;
         let timeout = store.chain.timeout();
-        let keep_bytes = u64::from(keep_gib) << 30;
+        let keep_bytes = u64::from(keep_gib) * BYTES_PER_GIB;
         let postgres = Postgres::new(&store.database, store.tls.into(), genesis, source.genesis_hash, keep_bytes)?;
+
         let history_server = async {
             match listen.filter(|_| generation == Generation::Current) {
                 Some(listen) => {
@@ -284,6 +294,7 @@ impl PostgresArgs {
                 None => std::future::pending().await,
             }
         };
+
         let writing = with_monitoring(store.chain.monitoring, &source, async |metrics| {
             let open = || postgres.open(generation);
             let is_done = |sink: &PostgresSink, finalized: u64| {
@@ -296,6 +307,7 @@ impl PostgresArgs {
                 }
             }
         });
+
         tokio::select! {
             result = writing => result,
             served = history_server => Ok(served?),

@@ -111,10 +111,12 @@ impl MongoDb {
             let what = "mongodb+srv URLs are not supported; use the form mongodb://host,host/database?replicaSet=name";
             return Err(SinkError::Refused(what.to_owned()));
         }
+
         let mut options = ClientOptions::parse(self.url.trim()).await.map_err(|_| wrong())?;
         options.app_name = Some("bizra-projection".to_owned());
         options.server_selection_timeout = Some(CONNECT_TIMEOUT);
         options.connect_timeout = Some(CONNECT_TIMEOUT);
+
         let identity = self.files.identity_pem()?.map(|(certificate, key)| in_memory(&format!("{certificate}\n{key}")));
         let identity =
             identity.transpose().map_err(|error| SinkError::Refused(format!("cannot configure TLS: {error}")))?;
@@ -139,9 +141,11 @@ impl MongoDb {
             let what = "the database contains another chain; use a different database, or drop the collections validators, epochs and watermark";
             return Err(SinkError::Refused(what.to_owned()));
         }
+
         let height = watermark.get_i64("height").unwrap_or_default().cast_unsigned();
         let hash = watermark.get_str("hash").ok().and_then(decode_hex::<32>).map(Digest);
         let epoch = watermark.get_i64("epoch").unwrap_or_default();
+
         let mut members = BTreeMap::new();
         let mut epochs = collections.epochs.find(doc! { "_id": { "$gte": epoch } }).await?;
         while let Some(found) = epochs.try_next().await? {
@@ -166,6 +170,7 @@ impl MongoDb {
             members.push(owner);
         }
         collections.put_epoch(0, &members).await?;
+
         let watermark = doc! {
             "_id": &self.genesis.chain_id, "genesisHash": self.genesis_hash.to_string(), "height": 0_i64, "epoch": 0_i64,
         };
@@ -194,13 +199,19 @@ pub struct MongoSink {
 
 /// Pending validator updates by owner, each with the height of its last change.
 #[derive(Default)]
-struct Changes(BTreeMap<String, (i64, Document)>);
+struct Changes(BTreeMap<String, Change>);
+
+#[derive(Default)]
+struct Change {
+    height: i64,
+    fields: Document,
+}
 
 impl Changes {
-    fn add(&mut self, owner: String, height: i64, changes: Document) {
-        let entry = self.0.entry(owner).or_default();
-        entry.0 = height;
-        entry.1.extend(changes);
+    fn add(&mut self, owner: String, height: i64, fields: Document) {
+        let change = self.0.entry(owner).or_default();
+        change.height = height;
+        change.fields.extend(fields);
     }
 }
 
@@ -222,6 +233,11 @@ fn change(data: &EventData) -> Option<(&Address, Document)> {
     })
 }
 
+fn affects_validators(event: &Event) -> bool {
+    matches!(event.data, EventData::BlockCreated { .. } | EventData::ValidatorSetChosen { .. })
+        || change(&event.data).is_some()
+}
+
 impl Sink for MongoSink {
     /// The events that affect validators.
     type Rows = Vec<Event>;
@@ -233,16 +249,14 @@ impl Sink for MongoSink {
     fn rows(_: &str, blocks: &[WholeBlock]) -> Result<Vec<Event>, SinkError> {
         let mut rows = Vec::new();
         for whole in blocks {
-            rows.extend(sink::events(whole)?.into_iter().filter(|event| {
-                matches!(event.data, EventData::BlockCreated { .. } | EventData::ValidatorSetChosen { .. })
-                    || change(&event.data).is_some()
-            }));
+            rows.extend(sink::events(whole)?.into_iter().filter(affects_validators));
         }
         Ok(rows)
     }
 
     async fn write(&mut self, events: Vec<Event>, last: Tip) -> Result<u64, SinkError> {
-        let (mut changes, mut current_epoch) = (Changes::default(), 0);
+        let mut changes = Changes::default();
+        let mut current_epoch = 0;
         for event in &events {
             let height = event.position.height.cast_signed();
             match &event.data {
@@ -270,6 +284,7 @@ impl Sink for MongoSink {
                             doc! { "name": &member.name, "publicKey": hex::encode(member.consensus_key), "seat": seat };
                         changes.add(hex::encode(member.owner.0), height, document);
                     }
+
                     let members: Vec<String> = named.iter().map(|member| hex::encode(member.owner.0)).collect();
                     self.collections.put_epoch(epoch, &members).await?;
                     self.members.insert(epoch, members);
@@ -281,16 +296,19 @@ impl Sink for MongoSink {
                 }
             }
         }
+
         let written = changes.0.len() as u64;
-        for (owner, (height, document)) in changes.0 {
-            self.collections.put(&owner, height, document).await?;
+        for (owner, Change { height, fields }) in changes.0 {
+            self.collections.put(&owner, height, fields).await?;
         }
+
         let before = doc! { "height": self.position.height.cast_signed() };
         let after = doc! { "height": last.height.cast_signed(), "hash": last.hash.to_string(), "epoch": current_epoch };
         let moved = self.collections.watermark.update_one(before, doc! { "$set": after }).await?;
         if moved.matched_count == 0 {
             return Err(SinkError::Overtaken);
         }
+
         self.members = self.members.split_off(&current_epoch);
         self.position = last.into();
         Ok(written)

@@ -85,6 +85,7 @@ impl Metrics {
             started_milliseconds: now_milliseconds(),
             progress: Arc::default(),
         };
+
         metrics.registry.register(Box::new(metrics.height.clone()))?;
         metrics.registry.register(Box::new(metrics.lag_blocks.clone()))?;
         metrics.registry.register(Box::new(metrics.lag_seconds.clone()))?;
@@ -164,6 +165,7 @@ async fn ready(State(metrics): State<Metrics>) -> Response {
     if progress.written_milliseconds.is_some_and(|written| age(written) < READY_LAG_MAX) {
         return "ready\n".into_response();
     }
+
     // The operator copies the cause into the Network's status.
     let cause = progress.failure.as_ref().map(|failure| format!("cause: {failure}\n")).unwrap_or_default();
     let text = format!("the last block in the store is older than a minute\n{cause}");

@@ -67,6 +67,7 @@ impl Redis {
         let config = AsyncConnectionConfig::new();
         let config = config.set_connection_timeout(Some(REQUEST_TIMEOUT)).set_response_timeout(Some(REQUEST_TIMEOUT));
         let mut connection = self.client()?.get_multiplexed_async_connection_with_config(&config).await?;
+
         // A user may lack the permission for `INFO`.
         let info: String = redis::cmd("INFO").arg("server").query_async(&mut connection).await.unwrap_or_default();
         if let Some(mode) = ["cluster", "sentinel"].iter().find(|mode| info.contains(&format!("_mode:{mode}"))) {
@@ -74,26 +75,28 @@ impl Redis {
                 format!("Redis runs in {mode} mode, which is not supported; use a standalone server or a primary");
             return Err(SinkError::Refused(what));
         }
-        let place = key(&self.chain_id, "head");
-        let head: Option<String> = redis::cmd("GET").arg(&place).query_async(&mut connection).await?;
+
+        let head_key = key(&self.chain_id, "head");
+        let head: Option<String> = redis::cmd("GET").arg(&head_key).query_async(&mut connection).await?;
         let position = match &head {
-            Some(head) => self.read(&place, head)?,
+            Some(head) => self.parse_head(&head_key, head)?,
             None => source
                 .end()
                 .await
                 .ok_or_else(|| SinkError::Unavailable("no node reported its finalized height".to_owned()))?,
         };
-        Ok(RedisSink { connection, key: place, head, genesis_hash: self.genesis_hash, position })
+        Ok(RedisSink { connection, key: head_key, head, genesis_hash: self.genesis_hash, position })
     }
 
-    fn read(&self, place: &str, head: &str) -> Result<Position, SinkError> {
+    fn parse_head(&self, head_key: &str, head: &str) -> Result<Position, SinkError> {
         let head: Value = serde_json::from_str(head).unwrap_or_default();
         let digest = |name: &str| {
             let bytes = hex::decode(head[name].as_str()?).ok()?;
             Some(Digest(bytes.try_into().ok()?))
         };
-        let (Some(height), Some(hash)) = (head["height"].as_u64(), digest("hash")) else {
-            return Err(SinkError::Refused(format!("{place} was not written by bizra-projection; delete the key")));
+
+        let Some((height, hash)) = head["height"].as_u64().zip(digest("hash")) else {
+            return Err(SinkError::Refused(format!("{head_key} was not written by bizra-projection; delete the key")));
         };
         if digest("genesisHash") != Some(self.genesis_hash) {
             let keys = key(&self.chain_id, "*");
@@ -134,18 +137,18 @@ fn receipt(chain_id: &str, event: &Event) -> Option<(String, String)> {
     Some((key(chain_id, &format!("transaction:{}", hex::encode(of.id.0))), receipt.to_string()))
 }
 
-fn block(chain_id: &str, facts: &BlockStats) -> (String, String) {
+fn block(chain_id: &str, stats: &BlockStats) -> (String, String) {
     let block = json!({
-        "height": facts.height,
-        "hash": facts.hash.to_string(),
-        "parentHash": facts.parent.to_string(),
-        "timeMilliseconds": facts.time_milliseconds,
-        "epoch": facts.epoch,
-        "proposer": facts.proposer,
-        "transactions": facts.transactions,
-        "failed": facts.failed,
+        "height": stats.height,
+        "hash": stats.hash.to_string(),
+        "parentHash": stats.parent.to_string(),
+        "timeMilliseconds": stats.time_milliseconds,
+        "epoch": stats.epoch,
+        "proposer": stats.proposer,
+        "transactions": stats.transactions,
+        "failed": stats.failed,
     });
-    (key(chain_id, &format!("block:{}", facts.height)), block.to_string())
+    (key(chain_id, &format!("block:{}", stats.height)), block.to_string())
 }
 
 impl Sink for RedisSink {
@@ -172,10 +175,11 @@ impl Sink for RedisSink {
         if head != self.head {
             return Err(SinkError::Overtaken);
         }
-        let mut all = redis::pipe();
-        all.atomic();
+
+        let mut pipeline = redis::pipe();
+        pipeline.atomic();
         for (key, value) in &rows {
-            all.cmd("SET").arg(key).arg(value).arg("EX").arg(KEEP_SECONDS).ignore();
+            pipeline.cmd("SET").arg(key).arg(value).arg("EX").arg(KEEP_SECONDS).ignore();
         }
         let head = json!({
             "height": last.height,
@@ -184,10 +188,13 @@ impl Sink for RedisSink {
             "genesisHash": self.genesis_hash.to_string(),
         });
         let head = head.to_string();
-        all.cmd("SET").arg(&self.key).arg(&head).ignore();
-        let done: Option<()> = all.query_async(&mut self.connection).await?;
+        pipeline.cmd("SET").arg(&self.key).arg(&head).ignore();
+
+        let done: Option<()> = pipeline.query_async(&mut self.connection).await?;
         done.ok_or(SinkError::Overtaken)?;
-        (self.head, self.position) = (Some(head), last.into());
+
+        self.head = Some(head);
+        self.position = last.into();
         Ok(rows.len() as u64)
     }
 }

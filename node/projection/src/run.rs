@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinError, JoinSet};
 
 use crate::monitoring::Metrics;
-use crate::sink::{Sink, SinkError, Tip, within};
+use crate::sink::{self, Sink, SinkError, Tip, within};
 use crate::source::{Source, SourceError};
 
 /// Blocks read ahead of the store.
@@ -74,17 +74,19 @@ async fn prepare<S: Sink>(
     mut blocks: mpsc::Receiver<WholeBlock>,
     prepared: mpsc::Sender<Prepared<S>>,
 ) -> Result<(), ProjectionError> {
-    let bytes = |block: &WholeBlock| block.batches.iter().map(|batch| batch.payload.len()).sum::<usize>();
     while let Some(first) = blocks.recv().await {
-        let (mut size, mut last) = (bytes(&first), Tip::from(&first));
+        let mut size = sink::payload_bytes(&first);
+        let mut last = Tip::from(&first);
         let mut taken = vec![first];
         while taken.len() < BLOCKS_PER_WRITE
             && size < BYTES_PER_WRITE
             && let Ok(next) = blocks.try_recv()
         {
-            (size, last) = (size + bytes(&next), Tip::from(&next));
+            size += sink::payload_bytes(&next);
+            last = Tip::from(&next);
             taken.push(next);
         }
+
         let rows = tokio::task::block_in_place(|| S::rows(&chain_id, &taken))?;
         if prepared.send((rows, last)).await.is_err() {
             break;
@@ -103,6 +105,7 @@ async fn session<S: Sink>(
     let position = sink.position();
     tracing::info!(height = position.height, "opened the store");
     metrics.opened(position);
+
     let (sender, blocks) = mpsc::channel(BLOCKS_AHEAD);
     let (prepared_sender, mut prepared) = mpsc::channel::<Prepared<S>>(1);
     let following = source.clone();
@@ -110,6 +113,7 @@ async fn session<S: Sink>(
     let mut ahead: JoinSet<Result<(), ProjectionError>> = JoinSet::new();
     ahead.spawn(async move { Ok(following.follow(position, &sender).await?) });
     ahead.spawn(prepare::<S>(source.chain_id.clone(), blocks, prepared_sender));
+
     let mut maintained = Instant::now();
     while let Some((rows, last)) = prepared.recv().await {
         let started = Instant::now();
@@ -117,6 +121,7 @@ async fn session<S: Sink>(
         metrics.rows.inc_by(written.map_err(|error| error.because(sink.retried_error()))?);
         metrics.write_seconds.observe(started.elapsed().as_secs_f64());
         metrics.wrote(&last);
+
         if is_done(&sink, last.finalized_height) {
             return Ok(sink);
         }
@@ -130,6 +135,7 @@ async fn session<S: Sink>(
             }
         }
     }
+
     // The channel closed while this task was still receiving, so a producer must have failed.
     while let Some(ended) = ahead.join_next().await {
         ended??;

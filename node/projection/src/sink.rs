@@ -53,11 +53,16 @@ impl SinkError {
 
 /// Derives the events of a block. A block that is inconsistent with its record is a permanent failure for every store.
 pub(crate) fn events(whole: &WholeBlock) -> Result<Vec<Event>, SinkError> {
-    let refused = |error| {
-        let (height, remedy) = (whole.block.height, "if the nodes are newer than bizra-projection, upgrade it");
+    whole.events().map_err(|error| {
+        let height = whole.block.height;
+        let remedy = "if the nodes are newer than bizra-projection, upgrade it";
         SinkError::Refused(format!("block {height} is inconsistent with its event record: {error:?}; {remedy}"))
-    };
-    whole.events().map_err(refused)
+    })
+}
+
+/// The total size of a block's batch payloads.
+pub(crate) fn payload_bytes(whole: &WholeBlock) -> usize {
+    whole.batches.iter().map(|batch| batch.payload.len()).sum()
 }
 
 /// Runs an operation on a store, and abandons it if it takes too long. Abandoning a write is as safe as a crash.
@@ -125,7 +130,7 @@ impl BlockStats {
             failed: failed.cast_signed(),
             skipped: skipped.cast_signed(),
             batches: (whole.batches.len() as u32).cast_signed(),
-            bytes: (whole.batches.iter().map(|batch| batch.payload.len()).sum::<usize>() as u64).cast_signed(),
+            bytes: (payload_bytes(whole) as u64).cast_signed(),
         }
     }
 }

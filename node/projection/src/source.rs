@@ -90,7 +90,9 @@ impl Source {
                 }
                 Ended::Pruned(oldest) => pruned.push(oldest),
             }
-            if let Some(oldest) = pruned.iter().min().filter(|_| pruned.len() >= self.nodes.len()) {
+
+            let all_have_pruned = pruned.len() >= self.nodes.len();
+            if all_have_pruned && let Some(oldest) = pruned.iter().min() {
                 return Err(SourceError::Pruned { wanted: last.height + 1, oldest: *oldest });
             }
             tokio::time::sleep(RETRY_DELAY).await;
@@ -104,7 +106,9 @@ impl Source {
             Ended::Pruned(oldest) => oldest,
             ended => return ended,
         };
-        let (host, height) = (node.trim_start_matches("http://").trim_end_matches('/'), last.height);
+
+        let host = node.trim_start_matches("http://").trim_end_matches('/');
+        let height = last.height;
         let addresses: Vec<_> = tokio::net::lookup_host(host).await.into_iter().flatten().collect();
         for address in addresses {
             match self.read(&format!("http://{address}"), last, blocks).await {
@@ -118,22 +122,21 @@ impl Source {
 
     async fn read(&self, node: &str, last: &mut Position, blocks: &mpsc::Sender<WholeBlock>) -> Ended {
         let wanted = last.height + 1;
-        let opened = async {
-            let channel = connect(node).await?;
-            let chain = LedgerClient::new(channel.clone()).get_chain(v1::GetChainRequest {}).await;
-            Ok::<_, String>((channel, chain.map_err(|status| status.to_string())?.into_inner()))
-        };
-        let (channel, chain) = match opened.await {
+        let (channel, chain) = match connect_and_get_chain(node).await {
             Ok(opened) => opened,
             Err(why) => return Ended::Failed(why),
         };
         if chain.genesis_hash != self.genesis_hash.to_string() {
-            let (node, found) = (node.to_owned(), chain.genesis_hash);
-            return Ended::Fatal(SourceError::AnotherGenesis { node, found, wanted: self.genesis_hash });
+            return Ended::Fatal(SourceError::AnotherGenesis {
+                node: node.to_owned(),
+                found: chain.genesis_hash,
+                wanted: self.genesis_hash,
+            });
         }
         if wanted < chain.oldest_height {
             return Ended::Pruned(chain.oldest_height);
         }
+
         let parent_hash = last.hash.map(|hash| hash.0.to_vec()).unwrap_or_default();
         let request = v1::BlocksRequest { from_height: wanted, parent_hash, history_only: false };
         let mut parts = match EventsClient::new(channel).blocks(request).await {
@@ -141,6 +144,7 @@ impl Source {
             Err(status) if status.code() == tonic::Code::Aborted => return Ended::Fatal(SourceError::Restarted),
             Err(status) => return Ended::Failed(status.to_string()),
         };
+
         let mut assembler = Assembler::new(self.genesis_hash, last.height, last.hash);
         loop {
             let part = match tokio::time::timeout(IDLE_TIMEOUT, parts.message()).await {
@@ -181,7 +185,9 @@ impl Source {
         for node in &self.nodes {
             let Ok(channel) = connect(node).await else { continue };
             let mut ledger = LedgerClient::new(channel);
-            let (mut compared, mut differing) = (0, 0);
+
+            let mut compared = 0;
+            let mut differing = 0;
             for sample in samples {
                 let request = v1::GetAccountRequest { address: sample.address.to_vec(), height };
                 let Ok(response) = ledger.get_account(request).await else { break };
@@ -206,6 +212,13 @@ impl Source {
         }
         None
     }
+}
+
+async fn connect_and_get_chain(node: &str) -> Result<(Channel, v1::GetChainResponse), String> {
+    let channel = connect(node).await?;
+    let response = LedgerClient::new(channel.clone()).get_chain(v1::GetChainRequest {}).await;
+    let chain = response.map_err(|status| status.to_string())?.into_inner();
+    Ok((channel, chain))
 }
 
 async fn connect(node: &str) -> Result<Channel, String> {

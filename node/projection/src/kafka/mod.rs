@@ -143,6 +143,41 @@ impl From<KafkaError> for SinkError {
     }
 }
 
+fn producer_config(common: &ClientConfig) -> ClientConfig {
+    let mut config = common.clone();
+    for (name, value) in DEFAULT_SETTINGS {
+        if config.get(name).is_none() {
+            config.set(name, value);
+        }
+    }
+    for (name, value) in FIXED_SETTINGS {
+        config.set(name, value);
+    }
+    config
+}
+
+fn new_topic(name: &str, partitions: i32, replicas: i32) -> NewTopic<'_> {
+    // With three replicas, one broker may be down and acknowledged records are still on two.
+    let in_sync_replicas = if replicas > 2 { "2" } else { "1" };
+    NewTopic::new(name, partitions, TopicReplication::Fixed(replicas)).set("min.insync.replicas", in_sync_replicas)
+}
+
+/// Retention uses the brokers' clock, so that old blocks written now are retained as long as new ones.
+fn new_event_topic(name: &str, partitions: i32, replicas: i32) -> NewTopic<'_> {
+    new_topic(name, partitions, replicas)
+        .set("retention.ms", RETENTION_MILLISECONDS)
+        .set("message.timestamp.type", "LogAppendTime")
+}
+
+fn creation_error(topic: &str, code: RDKafkaErrorCode) -> SinkError {
+    let error = SinkError::from(KafkaError::AdminOp(code));
+    let what = format!("cannot create topic {topic}: {error}");
+    match error {
+        SinkError::Refused(_) => SinkError::Refused(what),
+        _ => SinkError::Unavailable(what),
+    }
+}
+
 impl Kafka {
     /// Configures the client.
     pub fn new(settings: KafkaSettings, chain_id: &str, genesis_hash: Digest) -> Self {
@@ -155,61 +190,48 @@ impl Kafka {
     /// Creates any missing topics and reads the current position.
     pub async fn open(&self) -> Result<KafkaSink, SinkError> {
         let common = self.settings.config()?;
-        let mut config = common.clone();
-        for (name, value) in DEFAULT_SETTINGS {
-            if config.get(name).is_none() {
-                config.set(name, value);
-            }
-        }
-        for (name, value) in FIXED_SETTINGS {
-            config.set(name, value);
-        }
         let context = Context::default();
-        let producer: ThreadedProducer<Context> = config.create_with_context(context.clone())?;
+        let producer: ThreadedProducer<Context> = producer_config(&common).create_with_context(context.clone())?;
+
         let metadata = tokio::task::block_in_place(|| producer.client().fetch_metadata(None, REQUEST_TIMEOUT));
         let metadata = metadata.map_err(|error| context.explain(error))?;
         let existing: Vec<String> = metadata.topics().iter().map(|topic| topic.name().to_owned()).collect();
         let brokers = metadata.brokers().len();
         drop(metadata);
+
         self.create_topics(&common, &existing, brokers).await?;
         let position = tokio::task::block_in_place(|| self.position(common))?;
-        let (chain_id, genesis_hash) = (self.chain_id.clone(), self.genesis_hash);
-        Ok(KafkaSink { producer, context, topics: self.topics.clone(), chain_id, genesis_hash, position })
+        Ok(KafkaSink {
+            producer,
+            context,
+            topics: self.topics.clone(),
+            chain_id: self.chain_id.clone(),
+            genesis_hash: self.genesis_hash,
+            position,
+        })
     }
 
     async fn create_topics(&self, config: &ClientConfig, existing: &[String], brokers: usize) -> Result<(), SinkError> {
-        let exists = |name: &str| existing.iter().any(|topic| topic == name);
-        // With three replicas, one broker may be down and acknowledged records are still on two.
         let replicas = i32::try_from(brokers).map_or(REPLICAS_MAX, |brokers| brokers.clamp(1, REPLICAS_MAX));
-        let safe = if replicas > 2 { "2" } else { "1" };
-        let topic = |name, partitions| {
-            NewTopic::new(name, partitions, TopicReplication::Fixed(replicas)).set("min.insync.replicas", safe)
-        };
-        // Retention uses the brokers' clock, so that old blocks written now are retained as long as new ones.
-        let log = |name, partitions| {
-            let topic = topic(name, partitions).set("retention.ms", RETENTION_MILLISECONDS);
-            topic.set("message.timestamp.type", "LogAppendTime")
-        };
         let Topics { blocks, transactions, progress } = &self.topics;
-        let wanted =
-            [log(blocks, 1), log(transactions, PARTITIONS), topic(progress, 1).set("cleanup.policy", "compact")];
+        let wanted = [
+            new_event_topic(blocks, 1, replicas),
+            new_event_topic(transactions, PARTITIONS, replicas),
+            new_topic(progress, 1, replicas).set("cleanup.policy", "compact"),
+        ];
+
+        let exists = |name: &str| existing.iter().any(|topic| topic == name);
         let missing: Vec<&NewTopic<'_>> = wanted.iter().filter(|topic| !exists(topic.name)).collect();
         if missing.is_empty() {
             return Ok(());
         }
+
         let admin: AdminClient<DefaultClientContext> = config.create()?;
         let options = AdminOptions::new().operation_timeout(Some(REQUEST_TIMEOUT));
         for made in admin.create_topics(missing, &options).await? {
             match made {
                 Ok(_) | Err((_, RDKafkaErrorCode::TopicAlreadyExists)) => {}
-                Err((name, code)) => {
-                    let error = SinkError::from(KafkaError::AdminOp(code));
-                    let what = format!("cannot create topic {name}: {error}");
-                    return Err(match error {
-                        SinkError::Refused(_) => SinkError::Refused(what),
-                        _ => SinkError::Unavailable(what),
-                    });
-                }
+                Err((name, code)) => return Err(creation_error(&name, code)),
             }
         }
         Ok(())
@@ -224,15 +246,18 @@ impl Kafka {
         if first >= end {
             return Ok(Position::GENESIS);
         }
+
         let mut place = TopicPartitionList::new();
         place.add_partition_offset(topic, 0, Offset::Offset(end - 1))?;
         consumer.assign(&place)?;
+
         // librdkafka requires a group and looks up its coordinator, but the user needs no permission for it.
         let group_denied = KafkaError::MessageConsumption(RDKafkaErrorCode::GroupAuthorizationFailed);
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         let message = std::iter::from_fn(|| consumer.poll(deadline.checked_duration_since(Instant::now())?))
             .find(|polled| polled.as_ref().err() != Some(&group_denied));
         let message = message.ok_or_else(|| SinkError::Unavailable(format!("cannot read the end of {topic}")))??;
+
         let unknown = || {
             SinkError::Refused(format!(
                 "the last record of {topic} was not written by bizra-projection; use a different chain ID, or delete the topic"
@@ -309,6 +334,7 @@ impl Sink for KafkaSink {
             self.send(&self.topics.blocks, block).await?;
         }
         self.delivered().await?;
+
         let progress = TopicProgress {
             height: last.height,
             block_hash: last.hash.0.to_vec(),

@@ -32,7 +32,7 @@ impl Origin {
     }
 
     /// Builds the headers, named as in the `CloudEvents` specification.
-    fn headers(&self, kind: &str, (height, index): (u64, u32)) -> OwnedHeaders {
+    fn headers(&self, kind: &str, height: u64, index: u32) -> OwnedHeaders {
         let headers = [
             ("content-type", "application/protobuf"),
             ("ce_specversion", "1.0"),
@@ -47,8 +47,8 @@ impl Origin {
         headers.into_iter().fold(empty, |all, (key, value)| all.insert(Header { key, value: Some(value) }))
     }
 
-    fn record(&self, Draft { key, payload, position, kind }: Draft) -> Record {
-        Record { key, payload, headers: self.headers(kind, position) }
+    fn record(&self, Draft { key, payload, height, index, kind }: Draft) -> Record {
+        Record { key, payload, headers: self.headers(kind, height, index) }
     }
 }
 
@@ -58,7 +58,8 @@ struct Draft {
     key: Vec<u8>,
     payload: Vec<u8>,
     /// Position of the record's first event.
-    position: (u64, u32),
+    height: u64,
+    index: u32,
     kind: &'static str,
 }
 
@@ -68,10 +69,13 @@ impl Draft {
         if matches!(kind, EventKind::TransactionApplied | EventKind::TransactionFailed | EventKind::BlockFinalized) {
             self.kind = kind.name();
         }
+
         let event = v1::Event::from(event);
         if self.payload.is_empty() {
             // Keying by sender puts a sender's transactions in one partition, which preserves their order.
-            (self.key, self.position) = (event.account.clone(), (event.height, event.index));
+            self.key.clone_from(&event.account);
+            self.height = event.height;
+            self.index = event.index;
         }
         // Concatenated protobuf messages decode as one message with all their events.
         self.payload.extend_from_slice(&v1::EventRecord { events: vec![event] }.encode_to_vec());
@@ -80,7 +84,7 @@ impl Draft {
 
 /// Builds the record that marks the topics as complete up to this block.
 pub(super) fn progress_record(progress: &v1::TopicProgress, last: &Tip, chain: &str) -> Record {
-    let headers = Origin::of(last, chain).headers("BlockExported", (progress.height, 0));
+    let headers = Origin::of(last, chain).headers("BlockExported", progress.height, 0);
     Record { key: chain.as_bytes().to_vec(), payload: progress.encode_to_vec(), headers }
 }
 
@@ -93,7 +97,9 @@ pub struct Records {
 /// Builds the records of a block.
 pub(super) fn records(whole: &WholeBlock, chain: &str) -> Result<Records, SinkError> {
     let origin = Origin::of(&whole.into(), chain);
-    let (mut transactions, mut block) = (Vec::<Draft>::new(), Draft::default());
+
+    let mut transactions = Vec::<Draft>::new();
+    let mut block = Draft::default();
     for event in sink::events(whole)? {
         let Some(of) = event.transaction else {
             block.add(event);
@@ -105,6 +111,7 @@ pub(super) fn records(whole: &WholeBlock, chain: &str) -> Result<Records, SinkEr
         }
         transactions[place].add(event);
     }
+
     let transactions = transactions.into_iter().map(|draft| origin.record(draft)).collect();
     block.key = whole.block.height.0.to_be_bytes().to_vec();
     Ok(Records { transactions, block: origin.record(block) })

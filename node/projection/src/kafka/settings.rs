@@ -1,6 +1,6 @@
 //! Builds the client settings from a properties file, from the files of a Strimzi `KafkaUser` Secret, or from both.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use rdkafka::ClientConfig;
 
@@ -28,40 +28,23 @@ impl KafkaSettings {
     pub(super) fn config(&self) -> Result<ClientConfig, SinkError> {
         let mut config = ClientConfig::new();
         config.set("client.id", "bizra-projection");
-        let mut identity = self.files.identity.clone();
+
+        let identity = self.identity();
         if let Some(servers) = &self.bootstrap_servers {
-            let file = |name: &str| Some(self.user.as_ref()?.join(name)).filter(|file| file.exists());
-            identity = identity.or_else(|| file("user.crt").zip(file("user.key")));
-            let login = file(JAAS).as_deref().map(tls::read).transpose()?;
-            let is_tls = self.files.has_files() || identity.is_some() || servers.to_uppercase().contains("SSL://");
-            let protocol = match (login.is_some(), is_tls) {
-                (false, false) => "plaintext",
-                (false, true) => "ssl",
-                (true, false) => "sasl_plaintext",
-                (true, true) => "sasl_ssl",
-            };
-            let addresses: Vec<&str> = servers.split(',').filter_map(|server| server.rsplit("://").next()).collect();
-            config.set("bootstrap.servers", addresses.join(",")).set("security.protocol", protocol);
-            login.map(|login| set_login(&mut config, &login)).transpose()?;
+            self.set_brokers(&mut config, servers, identity.is_some())?;
         }
         if let Some((certificate, key)) = identity {
             config.set("ssl.certificate.location", certificate.to_string_lossy());
             config.set("ssl.key.location", key.to_string_lossy());
         }
-        if let Some(path) = self.properties.as_ref().filter(|path| self.bootstrap_servers.is_none() || path.exists()) {
-            let wrong = |what: &str| SinkError::Refused(format!("{}: {what}", path.display()));
-            let text = tls::read(path)?;
-            let (logins, others): (Vec<_>, Vec<_>) =
-                read_properties(&text).map_err(|error| wrong(&error))?.into_iter().partition(|(name, _)| *name == JAAS);
-            logins.into_iter().try_for_each(|(_, login)| set_login(&mut config, login))?;
-            for (name, value) in others {
-                config.set(if name == "sasl.mechanisms" { "sasl.mechanism" } else { name }, value);
-            }
-            if config.get("bootstrap.servers").is_none() {
-                return Err(wrong("`bootstrap.servers` is not set; for example, add `bootstrap.servers=kafka-0:9092`"));
-            }
+
+        let requires_properties = self.bootstrap_servers.is_none();
+        if let Some(path) = self.properties.as_ref().filter(|path| requires_properties || path.exists()) {
+            set_properties(&mut config, path)?;
         }
-        if config.get("ssl.ca.location").or(config.get("ssl.ca.pem")).is_none() {
+
+        let has_ca = config.get("ssl.ca.location").or(config.get("ssl.ca.pem")).is_some();
+        if !has_ca {
             // By default, librdkafka looks for the system's CAs at the path of the machine that built it.
             match self.files.ca() {
                 Some(_) => config.set("ssl.ca.pem", self.files.roots_pem()?),
@@ -70,6 +53,60 @@ impl KafkaSettings {
         }
         Ok(config)
     }
+
+    /// The client certificate and its key. Those of the user's Secret apply only with `bootstrap_servers`.
+    fn identity(&self) -> Option<(PathBuf, PathBuf)> {
+        let identity = self.files.identity.clone();
+        if self.bootstrap_servers.is_none() {
+            return identity;
+        }
+        identity.or_else(|| self.user_file("user.crt").zip(self.user_file("user.key")))
+    }
+
+    /// A file of the user's Secret, if it exists.
+    fn user_file(&self, name: &str) -> Option<PathBuf> {
+        Some(self.user.as_ref()?.join(name)).filter(|file| file.exists())
+    }
+
+    /// Sets the brokers, the login, and the security protocol that follows from the credentials.
+    fn set_brokers(&self, config: &mut ClientConfig, servers: &str, has_identity: bool) -> Result<(), SinkError> {
+        let login = self.user_file(JAAS).as_deref().map(tls::read).transpose()?;
+        let is_tls = self.files.has_files() || has_identity || servers.to_uppercase().contains("SSL://");
+        let protocol = match (login.is_some(), is_tls) {
+            (false, false) => "plaintext",
+            (false, true) => "ssl",
+            (true, false) => "sasl_plaintext",
+            (true, true) => "sasl_ssl",
+        };
+
+        let addresses: Vec<&str> = servers.split(',').filter_map(|server| server.rsplit("://").next()).collect();
+        config.set("bootstrap.servers", addresses.join(",")).set("security.protocol", protocol);
+        if let Some(login) = login {
+            set_login(config, &login)?;
+        }
+        Ok(())
+    }
+}
+
+/// Applies a properties file.
+fn set_properties(config: &mut ClientConfig, path: &Path) -> Result<(), SinkError> {
+    let wrong = |what: &str| SinkError::Refused(format!("{}: {what}", path.display()));
+    let text = tls::read(path)?;
+    let properties = read_properties(&text).map_err(|error| wrong(&error))?;
+
+    // Logins come first, so that the file's other properties override what they imply.
+    let (logins, others): (Vec<_>, Vec<_>) = properties.into_iter().partition(|(name, _)| *name == JAAS);
+    for (_, login) in logins {
+        set_login(config, login)?;
+    }
+    for (name, value) in others {
+        config.set(if name == "sasl.mechanisms" { "sasl.mechanism" } else { name }, value);
+    }
+
+    if config.get("bootstrap.servers").is_none() {
+        return Err(wrong("`bootstrap.servers` is not set; for example, add `bootstrap.servers=kafka-0:9092`"));
+    }
+    Ok(())
 }
 
 /// Translates a login such as `ScramLoginModule required username="name" password="secret";`.
@@ -85,7 +122,8 @@ fn set_login(config: &mut ClientConfig, login: &str) -> Result<(), SinkError> {
 /// The value of an option of a login. It is in quotes, within which a backslash escapes a character.
 fn quoted(login: &str, option: &str) -> Option<String> {
     let mut characters = login.split_once(&format!(" {option}="))?.1.chars();
-    let (quote, mut value) = (characters.next()?, String::new());
+    let quote = characters.next()?;
+    let mut value = String::new();
     loop {
         match characters.next()? {
             '\\' => value.push(characters.next()?),
@@ -99,15 +137,15 @@ fn quoted(login: &str, option: &str) -> Option<String> {
 fn read_properties(text: &str) -> Result<Vec<(&str, &str)>, String> {
     let lines = text.lines().map(str::trim);
     let settings = lines.filter(|line| !line.is_empty() && !line.starts_with(['#', '!']));
-    settings
-        .map(|line| {
-            let (name, value) = line.split_once('=').ok_or_else(|| {
-                // Do not repeat the line: it may be part of a password.
-                format!("a line with {} characters has no `=`; write `name=value`", line.chars().count())
-            })?;
-            Ok((name.trim(), value.trim()))
-        })
-        .collect()
+    settings.map(read_property).collect()
+}
+
+fn read_property(line: &str) -> Result<(&str, &str), String> {
+    let Some((name, value)) = line.split_once('=') else {
+        // Do not repeat the line: it may be part of a password.
+        return Err(format!("a line with {} characters has no `=`; write `name=value`", line.chars().count()));
+    };
+    Ok((name.trim(), value.trim()))
 }
 
 #[cfg(test)]

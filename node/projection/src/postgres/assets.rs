@@ -94,6 +94,7 @@ impl AssetRows {
         if asset == AssetId::COIN || amount == 0 {
             return;
         }
+
         let amount = amount.cast_signed();
         for holder in payer.into_iter().chain(recipient) {
             self.holding(asset, holder, at.height).exists = true;
@@ -135,6 +136,7 @@ impl AssetRows {
         if !self.keys.is_empty() {
             written += self.put_keys(transaction).await?;
         }
+
         for (number, rows) in by_partition(&self.movements, |(at, _)| at.height) {
             let columns = "height, index, action, asset, amount, kind, party, payer, recipient";
             written += copy!(
@@ -191,6 +193,7 @@ impl AssetRows {
         let balances = column(&self.holdings, |_, change| change.balance);
         let heights = column(&self.holdings, |_, change| change.height);
         let exist = column(&self.holdings, |_, change| change.exists);
+
         let sql = "INSERT INTO holdings AS known (asset, address, balance, updated_height)
              SELECT asset, address, balance, height
              FROM unnest($1::bigint[], $2::bytea[], $3::bigint[], $4::bigint[], $5::boolean[])
@@ -199,9 +202,11 @@ impl AssetRows {
              ON CONFLICT (asset, address)
              DO UPDATE SET balance = known.balance + EXCLUDED.balance, updated_height = EXCLUDED.updated_height";
         let written = transaction.execute(sql, &[&assets, &holders, &balances, &heights, &exist]).await?;
+
         let allowed = column(&self.holdings, |_, change| change.allowed);
         let frozen = column(&self.holdings, |_, change| change.frozen);
-        if allowed.iter().chain(&frozen).any(Option::is_some) {
+        let has_settings = allowed.iter().chain(&frozen).any(Option::is_some);
+        if has_settings {
             let sql = "UPDATE holdings AS known
                  SET allowed = coalesce(change.allowed, known.allowed), frozen = coalesce(change.frozen, known.frozen),
                      updated_height = change.height

@@ -34,6 +34,41 @@ fn flag(value: Option<bool>, [on, off]: [&'static str; 2], account: Option<Addre
     value.map(|is_on| (if is_on { on } else { off }, account))
 }
 
+/// The settings that one action has changed.
+struct Changed<'a> {
+    asset: Option<AssetId>,
+    party: Address,
+    keys: Option<&'a KeyList>,
+    settings: Vec<Setting>,
+}
+
+impl<'a> Changed<'a> {
+    fn by(data: &'a EventData) -> Option<Self> {
+        match *data {
+            EventData::AssetCreated { asset, issuer, ref definition } => {
+                let created = Some(("Created", Some(issuer)));
+                let settings = [&[created][..], &roles(definition.roles)].concat();
+                Some(Self { asset: Some(asset), party: issuer, keys: None, settings })
+            }
+            EventData::AssetUpdated { asset, administrator, roles: new, paused } => {
+                let paused = flag(paused, ["Paused", "Resumed"], None);
+                let settings = [&roles(new)[..], &[paused]].concat();
+                Some(Self { asset: Some(asset), party: administrator, keys: None, settings })
+            }
+            EventData::HolderUpdated { asset, controller, holder, allowed, frozen } => {
+                let allowed = flag(allowed, ["Allowed", "Disallowed"], Some(holder));
+                let frozen = flag(frozen, ["Frozen", "Unfrozen"], Some(holder));
+                Some(Self { asset: Some(asset), party: controller, keys: None, settings: vec![allowed, frozen] })
+            }
+            EventData::KeysUpdated { account, ref keys } => {
+                let settings = vec![Some(("KeysSet", Some(account)))];
+                Some(Self { asset: None, party: account, keys: Some(keys), settings })
+            }
+            _ => None,
+        }
+    }
+}
+
 /// The rows of `changes` for a run of consecutive blocks.
 #[derive(Debug, Default)]
 pub(super) struct ChangeRows(Vec<ChangeRow>);
@@ -41,24 +76,10 @@ pub(super) struct ChangeRows(Vec<ChangeRow>);
 impl ChangeRows {
     /// Adds the event of an applied action.
     pub(super) fn add(&mut self, at: ActionPosition, data: &EventData) {
-        let (asset, party, keys, settings) = match *data {
-            EventData::AssetCreated { asset, issuer, ref definition } => {
-                (Some(asset), issuer, None, [&[Some(("Created", Some(issuer)))][..], &roles(definition.roles)].concat())
-            }
-            EventData::AssetUpdated { asset, administrator, roles: new, paused } => {
-                let paused = flag(paused, ["Paused", "Resumed"], None);
-                (Some(asset), administrator, None, [&roles(new)[..], &[paused]].concat())
-            }
-            EventData::HolderUpdated { asset, controller, holder, allowed, frozen } => {
-                let allowed = flag(allowed, ["Allowed", "Disallowed"], Some(holder));
-                (Some(asset), controller, None, vec![allowed, flag(frozen, ["Frozen", "Unfrozen"], Some(holder))])
-            }
-            EventData::KeysUpdated { account, ref keys } => {
-                (None, account, Some(keys), vec![Some(("KeysSet", Some(account)))])
-            }
-            _ => return,
-        };
-        for (step, (kind, account)) in (at.action * STEPS_PER_ACTION..).zip(settings.into_iter().flatten()) {
+        let Some(Changed { asset, party, keys, settings }) = Changed::by(data) else { return };
+
+        let steps = at.action * STEPS_PER_ACTION..;
+        for (step, (kind, account)) in steps.zip(settings.into_iter().flatten()) {
             self.0.push(ChangeRow { at, step, asset, kind, party, account, keys: keys.cloned() });
         }
     }

@@ -69,6 +69,7 @@ impl Postgres {
                  CREATE TABLE IF NOT EXISTS bizra.generations (one boolean PRIMARY KEY DEFAULT true CHECK (one), current integer NOT NULL)",
             )
             .await?;
+
         let current = current(&transaction).await?;
         let number = match generation {
             Generation::Current => current.unwrap_or(1),
@@ -76,6 +77,7 @@ impl Postgres {
         };
         let schema = schema(number);
         let is_new = transaction.query_one("SELECT to_regnamespace($1) IS NULL", &[&schema]).await?.get(0);
+
         // Do not wait for a long-running reader, because other readers would queue behind this lock. The caller
         // retries.
         transaction.batch_execute("SET LOCAL lock_timeout = '1s'").await?;
@@ -87,51 +89,65 @@ impl Postgres {
             transaction.batch_execute(SCHEMA).await?;
             self.put_genesis(&transaction).await?;
         }
+
         if transaction.query_one("SELECT genesis_hash FROM watermark", &[]).await?.get::<_, &[u8]>(0)
             != self.genesis_hash.0
         {
             let what = "the database contains another chain; use a different database, or drop the schemas `bizra` and `bizra_<number>`";
             return Err(SinkError::Refused(what.to_owned()));
         }
-        migrate(&transaction, current.filter(|current| *current == number && !is_new)).await?;
+
+        let published = current.filter(|current| *current == number && !is_new);
+        migrate(&transaction, published).await?;
         movements::put_genesis(&transaction, &self.genesis).await?;
-        if generation == Generation::Current && (current.is_none() || is_new) {
+        let lacks_views = current.is_none() || is_new;
+        if generation == Generation::Current && lacks_views {
             switch_views(&transaction, number).await?;
         }
         transaction.commit().await?;
+
         let is_current = generation == Generation::Current;
         PostgresSink::new(connection, number, is_current, self.keep_bytes).await
     }
 
     async fn put_genesis(&self, transaction: &Transaction<'_>) -> Result<(), SinkError> {
         let genesis = &*self.genesis;
-        let (hash, time) = (self.genesis_hash.0.as_slice(), rows::time(genesis.time_milliseconds.cast_signed()));
+        let hash = self.genesis_hash.0.as_slice();
+        let time = rows::time(genesis.time_milliseconds.cast_signed());
         let watermark = "INSERT INTO watermark (chain_id, genesis_hash, height, block_time) VALUES ($1, $2, 0, $3)";
         transaction.execute(watermark, &[&genesis.chain_id, &hash, &time]).await?;
-        let staked = "INSERT INTO accounts (address, balance, nonce, staked, updated_height) VALUES ($1, 0, 0, $2, 0)
-             ON CONFLICT (address) DO UPDATE SET staked = EXCLUDED.staked";
+
         // Parsing the genesis has already validated addresses and amounts.
         let amount = |amount: Option<u64>| amount.unwrap_or_default().cast_signed();
         let (addresses, balances) = funded_accounts(genesis);
         let funded = "INSERT INTO accounts (address, balance, nonce, staked, updated_height)
              SELECT *, 0, 0, 0 FROM unnest($1::bytea[], $2::bigint[])";
         transaction.execute(funded, &[&addresses, &balances]).await?;
+
         let power: i64 = genesis.validators.iter().map(|validator| amount(validator.power())).sum();
         let epoch = "INSERT INTO epochs (epoch, chosen_height, validators_hash, total_power) VALUES (0, 0, '', $1)";
         transaction.execute(epoch, &[&power]).await?;
+
         for (index, validator) in (0_i32..).zip(&genesis.validators) {
             let key = decode_hex::<32>(&validator.public_key).unwrap_or_default();
             let owner = validator.owner(key).unwrap_or_default().to_vec();
             let key = key.to_vec();
-            if amount(validator.stake()) > 0 {
-                transaction.execute(staked, &[&owner, &amount(validator.stake())]).await?;
+            let stake = amount(validator.stake());
+            if stake > 0 {
+                let staked =
+                    "INSERT INTO accounts (address, balance, nonce, staked, updated_height) VALUES ($1, 0, 0, $2, 0)
+             ON CONFLICT (address) DO UPDATE SET staked = EXCLUDED.staked";
+                transaction.execute(staked, &[&owner, &stake]).await?;
             }
+
             let registered = "INSERT INTO validators (owner, name, consensus_key, status, updated_height) VALUES ($1, $2, $3, 'Active', 0)";
             transaction.execute(registered, &[&owner, &validator.name, &key]).await?;
+
             let member = "INSERT INTO epoch_members VALUES (0, $1, $2, $3, $4, $5, 1024, 0, 0)";
             let power = amount(validator.power());
             transaction.execute(member, &[&index, &owner, &validator.name, &key, &power]).await?;
         }
+
         put_parameters(transaction, 0, &genesis.parameters).await
     }
 }
@@ -176,9 +192,12 @@ pub(super) async fn put_parameters(
     height: i64,
     parameters: &bizra_proto::parameters::Parameters,
 ) -> Result<(), SinkError> {
-    let (epoch_blocks, stake_per_power) = (Number(parameters.epoch_blocks), Number(parameters.stake_per_power));
-    let (unbonding, version) = (i64::from(parameters.unbonding_epochs), i64::from(parameters.protocol_version));
+    let epoch_blocks = Number(parameters.epoch_blocks);
+    let unbonding = i64::from(parameters.unbonding_epochs);
+    let stake_per_power = Number(parameters.stake_per_power);
+    let version = i64::from(parameters.protocol_version);
     let slashed = i32::from(parameters.slash_per_mille);
+
     let values: [&(dyn tokio_postgres::types::ToSql + Sync); 6] =
         [&height, &epoch_blocks, &unbonding, &stake_per_power, &slashed, &version];
     transaction.execute("INSERT INTO parameters VALUES ($1, $2, $3, $4, $5, $6)", &values).await?;
@@ -230,16 +249,20 @@ enum Switch {
 async fn try_switch_views(connection: &mut Connection, number: i32) -> Result<Switch, SinkError> {
     let transaction = begin(connection, "bizra").await?;
     transaction.batch_execute(&format!("{LOCK}; SET LOCAL lock_timeout = '200ms'")).await?;
+
     let replaced = current(&transaction).await?.filter(|before| *before != number);
     if let Some(replaced) = replaced {
         // The lock blocks the old generation's writer, which then detects that it was replaced.
-        let (old, new) = (schema(replaced), schema(number));
+        let old = schema(replaced);
+        let new = schema(number);
         let sql =
             format!("SELECT old.height <= new.height FROM {old}.watermark old, {new}.watermark new FOR UPDATE OF old");
-        if !transaction.query_one(&sql, &[]).await?.get::<_, bool>(0) {
+        let has_caught_up: bool = transaction.query_one(&sql, &[]).await?.get(0);
+        if !has_caught_up {
             return Ok(Switch::Behind);
         }
     }
+
     switch_views(&transaction, number).await?;
     transaction.commit().await?;
     Ok(Switch::Done { replaced })

@@ -60,11 +60,13 @@ pub(super) async fn fill(transaction: &Transaction<'_>, last: i64) -> Result<(),
     let sql = "DELETE FROM movement_gaps USING coverage
          WHERE last_height = $1 AND movements_from_height = $1 + 1 RETURNING first_height";
     let Some(gap) = transaction.query_opt(sql, &[&last]).await? else { return Ok(()) };
+
     let gap_start: i64 = gap.get(0);
     let lowest = gap_start.max(partition(last) * PARTITION_BLOCKS);
     let sql = "SELECT height FROM transactions WHERE height BETWEEN $1 AND $2 ORDER BY height DESC OFFSET $3 LIMIT 1";
     let first = transaction.query_opt(sql, &[&lowest, &last, &TRANSACTIONS_PER_STEP]).await?;
     let first = first.map_or(lowest, |row| row.get(0));
+
     derive(transaction, first, last).await?;
     if first > gap_start {
         transaction.execute("INSERT INTO movement_gaps VALUES ($1, $2)", &[&gap_start, &(first - 1)]).await?;

@@ -12,13 +12,18 @@ pub(super) struct Number(pub(super) u64);
 /// `numeric` is sent in digits of this base.
 const BASE: u64 = 10_000;
 
+/// The number of such digits in `u64::MAX`.
+const DIGITS_MAX: usize = 5;
+
 impl ToSql for Number {
     fn to_sql(&self, _: &Type, out: &mut BytesMut) -> Result<IsNull, Box<dyn Error + Sync + Send>> {
-        let (mut digits, mut rest) = (Vec::with_capacity(5), self.0);
+        let mut digits = Vec::with_capacity(DIGITS_MAX);
+        let mut rest = self.0;
         while rest > 0 {
             digits.push((rest % BASE) as u16);
             rest /= BASE;
         }
+
         out.put_u16(digits.len() as u16);
         // The weight (the first digit's power of the base), followed by sign and scale.
         out.put_u16(digits.len().saturating_sub(1) as u16);

@@ -48,14 +48,21 @@ pub(super) struct Change {
     pub(super) height: i64,
 }
 
+/// Identifies an event about stakes or validators.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RegistryPosition {
+    pub(super) height: i64,
+    /// The event's index in its block.
+    pub(super) index: i32,
+    pub(super) transaction_index: Option<i32>,
+}
+
 /// An infrequent update. These are written one at a time, in order.
 #[derive(Debug)]
 pub(super) enum RareUpdate {
     /// An event about stakes or validators.
     Registry {
-        height: i64,
-        index: i32,
-        transaction_index: Option<i32>,
+        at: RegistryPosition,
         data: EventData,
     },
     Parameters {
@@ -104,12 +111,15 @@ impl Rows {
 
     fn add(&mut self, whole: &WholeBlock) -> Result<(), SinkError> {
         let events = sink::events(whole)?;
-        let (height, first) = (whole.block.height.0.cast_signed(), self.transactions.len());
+        let height = whole.block.height.0.cast_signed();
+        let first = self.transactions.len();
+
         let block = BlockStats::of(whole, &events);
         if self.blocks.last().is_none_or(|last| last.epoch != block.epoch) {
             self.rare_updates.push(RareUpdate::Begun { epoch: block.epoch, height });
         }
         self.blocks.push(block);
+
         for event in events {
             self.event(height, first, event);
         }
@@ -126,7 +136,9 @@ impl Rows {
     fn event(&mut self, height: i64, first: usize, event: Event) {
         let place = event.transaction.map_or(0, |of| of.index);
         let index = place.cast_signed();
+        let row_index = first + place as usize;
         let action = event.transaction.and_then(|of| of.action).map(i16::from);
+
         match event.data {
             EventData::TransactionSubmitted { sender, nonce, fee, expiry_height, request } => {
                 let Some(of) = event.transaction else { return };
@@ -150,13 +162,13 @@ impl Rows {
             }
             EventData::TransactionApplied { sender, fee, .. } => {
                 // The fee that was paid exceeds the signed one by the charge for new state entries.
-                if let Some(row) = self.transactions.get_mut(first + place as usize) {
+                if let Some(row) = self.transactions.get_mut(row_index) {
                     row.fee = Number(fee);
                 }
                 self.pay(sender, height, fee);
             }
             EventData::TransactionFailed { sender, failure, charged, .. } => {
-                if let Some(row) = self.transactions.get_mut(first + place as usize) {
+                if let Some(row) = self.transactions.get_mut(row_index) {
                     row.failure = Some(failure.reason());
                     row.failed_action = action;
                     row.fee = Number(charged.map_or(0, |(_, fee)| fee));
@@ -180,7 +192,7 @@ impl Rows {
             | EventData::AssetUpdated { .. }
             | EventData::HolderUpdated { .. }
             | EventData::KeysUpdated { .. }) => {
-                let Some((row, action)) = self.transactions.get(first + place as usize).zip(action) else { return };
+                let Some((row, action)) = self.transactions.get(row_index).zip(action) else { return };
                 self.action(ActionPosition { height, index, action }, row.sender, data);
             }
             EventData::BlockCreated { .. }
@@ -211,21 +223,26 @@ impl Rows {
             | EventData::PowerLimitApproved { .. }
             | EventData::PowerLimitUpdated { .. }
             | EventData::ProbationFailed { .. }) => {
-                match data {
-                    EventData::StakeReserved { owner, amount } => self.stake(owner, height, amount.cast_signed()),
-                    EventData::StakePaidOut { owner, amount } => self.stake(owner, height, -amount.cast_signed()),
-                    EventData::ValidatorJailed { owner, slashed, .. } => {
-                        self.change(owner, height, |account| account.staked -= slashed.cast_signed());
-                    }
-                    _ => {}
-                }
-                self.rare_updates.push(RareUpdate::Registry {
+                self.apply_to_stake(height, &data);
+                let at = RegistryPosition {
                     height,
                     index: event.position.index.cast_signed(),
                     transaction_index: event.transaction.map(|_| index),
-                    data,
-                });
+                };
+                self.rare_updates.push(RareUpdate::Registry { at, data });
             }
+        }
+    }
+
+    /// Applies the effect that an event about stakes or validators has on its owner's account.
+    fn apply_to_stake(&mut self, height: i64, data: &EventData) {
+        match *data {
+            EventData::StakeReserved { owner, amount } => self.stake(owner, height, amount.cast_signed()),
+            EventData::StakePaidOut { owner, amount } => self.stake(owner, height, -amount.cast_signed()),
+            EventData::ValidatorJailed { owner, slashed, .. } => {
+                self.change(owner, height, |account| account.staked -= slashed.cast_signed());
+            }
+            _ => {}
         }
     }
 
@@ -241,12 +258,14 @@ impl Rows {
             EventData::HolderUpdated { controller, holder, .. } => (Some(controller), None, Some(holder)),
             _ => data.movement().map(|moved| (Some(moved.party), moved.payer, moved.recipient)).unwrap_or_default(),
         };
+
         for (account, incoming) in [(party, false), (payer, false), (affected, true)] {
             // The sender has had its row since `TransactionSubmitted`.
             if let Some(account) = account.filter(|account| *account != sender) {
                 self.merge_history(HistoryRow { account, height: at.height, index: at.index, incoming });
             }
         }
+
         self.changes.add(at, &data);
         self.assets.add(at, data);
     }

@@ -13,7 +13,7 @@ use super::connection::{Connection, begin};
 use super::generations::{self, put_parameters, schema};
 use super::movements;
 use super::number::Number;
-use super::rows::{RareUpdate, Rows, time};
+use super::rows::{RareUpdate, RegistryPosition, Rows, time};
 use crate::sink::{Position, Sample, Sink, SinkError, Tip};
 
 /// Maximum number of accounts compared with a node's state per round.
@@ -45,8 +45,17 @@ impl PostgresSink {
         transaction.commit().await?;
         let hash = row.get::<_, Option<&[u8]>>(1).and_then(|hash| hash.try_into().ok()).map(Digest);
         let position = Position { height: row.get::<_, i64>(0).cast_unsigned(), hash };
-        let (partitions, touched) = (BTreeSet::new(), Vec::new());
-        Ok(Self { connection, generation, is_current, position, partitions, keep_bytes, touched, is_migrating: true })
+
+        Ok(Self {
+            connection,
+            generation,
+            is_current,
+            position,
+            partitions: BTreeSet::new(),
+            keep_bytes,
+            touched: Vec::new(),
+            is_migrating: true,
+        })
     }
 
     /// Switches readers to the rebuilt tables. Returns false if the current tables have more blocks.
@@ -64,18 +73,24 @@ impl PostgresSink {
         let last = movements::last_missing(&transaction).await?;
         transaction.commit().await?;
         let Some(last) = last else { return Ok(false) };
-        // Stop short of the limit, so that the migration does not make retention drop transactions.
-        if let Some(keep_bytes) = self.keep_bytes
-            && self.sizes().await?.iter().map(|(_, bytes)| bytes).sum::<i64>() > keep_bytes - keep_bytes / 10
-        {
+
+        if !self.has_room_to_migrate().await? {
             tracing::warn!(from_height = last + 1, "no room for the statements of earlier blocks; raise --keep-gib");
             return Ok(false);
         }
-        self.partition(last, last).await?;
+
+        self.create_partitions(last, last).await?;
         let transaction = self.begin().await?;
         movements::fill(&transaction, last).await?;
         transaction.commit().await?;
         Ok(true)
+    }
+
+    /// Stops a tenth short of the limit, so that the migration does not make retention drop transactions.
+    async fn has_room_to_migrate(&mut self) -> Result<bool, SinkError> {
+        let Some(keep_bytes) = self.keep_bytes else { return Ok(true) };
+        let used_bytes: i64 = self.sizes().await?.iter().map(|(_, bytes)| bytes).sum();
+        Ok(used_bytes <= keep_bytes - keep_bytes / 10)
     }
 
     /// Returns the number of each partition and its size in bytes, oldest first.
@@ -90,12 +105,14 @@ impl PostgresSink {
 
     /// Creates the partitions for these heights and the following partition. Attaching a table, unlike creating it as a
     /// partition, neither waits for readers nor blocks them.
-    async fn partition(&mut self, first: i64, last: i64) -> Result<(), SinkError> {
+    async fn create_partitions(&mut self, first: i64, last: i64) -> Result<(), SinkError> {
         for number in partition(first)..=partition(last) + 1 {
             if self.partitions.contains(&number) {
                 continue;
             }
-            let (from, to) = (number * PARTITION_BLOCKS, (number + 1) * PARTITION_BLOCKS);
+
+            let from = number * PARTITION_BLOCKS;
+            let to = (number + 1) * PARTITION_BLOCKS;
             let transaction = self.begin().await?;
             // If two sessions create a table concurrently, one fails.
             let lock = "SELECT pg_advisory_xact_lock(hashtext('bizra-partitions'), hashtext(current_schema()))";
@@ -130,53 +147,29 @@ impl Sink for PostgresSink {
 
     async fn write(&mut self, rows: Rows, last: Tip) -> Result<u64, SinkError> {
         let height = last.height.cast_signed();
-        self.partition(rows.blocks.first().map_or(height, |first| first.height), height).await?;
+        self.create_partitions(rows.blocks.first().map_or(height, |first| first.height), height).await?;
         let transaction = begin(&mut self.connection, &schema(self.generation)).await?;
         // A commit that a crash loses is written again.
         transaction.batch_execute("SET LOCAL synchronous_commit = off").await?;
+
         let advance = "UPDATE watermark SET height = $1, block_hash = $2, block_time = $3, updated_at = now()
              WHERE height = $4 AND block_hash IS NOT DISTINCT FROM $5";
-        let (before, at) = (self.position, time(last.time_milliseconds.cast_signed()));
+        let before = self.position;
+        let at = time(last.time_milliseconds.cast_signed());
         let hash_before = before.hash.map(|hash| hash.0.to_vec());
         let values: [Value<'_>; 5] =
             [&height, &last.hash.0.as_slice(), &at, &before.height.cast_signed(), &hash_before];
-        let is_mine = transaction.execute(advance, &values).await? == 1;
-        if !is_mine || self.is_current && generations::current(&transaction).await? != Some(self.generation) {
+        let has_advanced = transaction.execute(advance, &values).await? == 1;
+        if !has_advanced {
             return Err(SinkError::Overtaken);
         }
+        let is_replaced = self.is_current && generations::current(&transaction).await? != Some(self.generation);
+        if is_replaced {
+            return Err(SinkError::Overtaken);
+        }
+
         movements::advance(&transaction, before.height.cast_signed(), height).await?;
-        let mut written = copy!(
-            transaction, "blocks (height, hash, parent, time, epoch, proposer, view, skipped_views, transactions, failed, skipped, batches,
-                 bytes, signalled_version)",
-            [INT8, BYTEA, BYTEA, TIMESTAMPTZ, INT8, INT4, INT8, INT8, INT4, INT4, INT4, INT4, INT8, INT8],
-            &rows.blocks, row => [
-                row.height, row.hash.0.as_slice(), row.parent.0.as_slice(), time(row.time_milliseconds), row.epoch, row.proposer, row.view,
-                row.skipped_views, row.transactions, row.failed, row.skipped, row.batches, row.bytes,
-                row.signalled_version,
-            ]
-        );
-        for (number, rows) in by_partition(&rows.transactions, |row| row.height) {
-            let columns =
-                "height, index, id, sender, nonce, kind, failure, recipient, amount, fee, memo, expiry_height,
-                 trace_id, failed_action";
-            written += copy!(
-                transaction, format!("transactions_{number} ({columns})"),
-                [INT8, INT4, BYTEA, BYTEA, NUMERIC, TEXT, TEXT, BYTEA, NUMERIC, NUMERIC, BYTEA, NUMERIC, BYTEA, INT2],
-                rows, row => [
-                    row.height, row.index, row.id.as_slice(), row.sender.0.as_slice(), row.nonce, row.kind, row.failure,
-                    row.recipient.as_ref().map(|recipient| recipient.0.as_slice()), row.amount, row.fee,
-                    Some(row.memo.as_slice()).filter(|memo| !memo.is_empty()), row.expiry_height,
-                    Some(row.trace.as_slice()).filter(|trace| **trace != [0; 16]), row.failed_action,
-                ]
-            );
-        }
-        for (number, rows) in by_partition(&rows.history, |row| row.height) {
-            written += copy!(
-                transaction, format!("account_transactions_{number} (account, height, index, incoming)"),
-                [BYTEA, INT8, INT4, BOOL],
-                rows, row => [row.account.0.as_slice(), row.height, row.index, row.incoming]
-            );
-        }
+        let mut written = copy_blocks_and_transactions(&transaction, &rows).await?;
         written += put_accounts(&transaction, &rows).await?;
         written += rows.assets.write(&transaction).await?;
         written += rows.changes.write(&transaction).await?;
@@ -187,6 +180,7 @@ impl Sink for PostgresSink {
             written += movements::derive(&transaction, before.height.cast_signed() + 1, height).await?;
         }
         transaction.commit().await?;
+
         self.position = last.into();
         self.touched = rows.accounts.keys().take(SAMPLES_MAX).map(|account| account.0.to_vec()).collect();
         self.is_migrating = self.is_migrating && self.migrate_step().await?;
@@ -199,6 +193,7 @@ impl Sink for PostgresSink {
         let transaction = self.begin().await?;
         let oldest: i64 = transaction.query_one("SELECT oldest_height FROM watermark", &[]).await?.get(0);
         transaction.commit().await?;
+
         let sizes = self.sizes().await?;
         let (dropped, next) = expired(&sizes, keep_bytes, oldest, partition(self.position.height.cast_signed()));
         for number in dropped {
@@ -214,6 +209,7 @@ impl Sink for PostgresSink {
             }
             tracing::info!(before = (number + 1) * PARTITION_BLOCKS, "dropped old transactions");
         }
+
         if let Some(oldest) = next {
             let transaction = self.begin().await?;
             transaction.execute("UPDATE watermark SET oldest_height = $1", &[&oldest]).await?;
@@ -228,7 +224,8 @@ impl Sink for PostgresSink {
         let found = self.connection.client.query_typed(&sql, &[(&self.touched, Type::BYTEA_ARRAY)]).await?;
         let sample = |row: &tokio_postgres::Row| {
             let address = row.get::<_, &[u8]>(0).try_into().ok()?;
-            let (balance, nonce) = (row.get::<_, i64>(1).cast_unsigned(), row.get::<_, i64>(2).cast_unsigned());
+            let balance = row.get::<_, i64>(1).cast_unsigned();
+            let nonce = row.get::<_, i64>(2).cast_unsigned();
             Some(Sample { address, balance, nonce })
         };
         Ok(found.iter().filter_map(sample).collect())
@@ -240,7 +237,8 @@ impl Sink for PostgresSink {
 /// which partitions are dropped in the next round. The partition being written is kept, whatever its size.
 fn expired(sizes: &[(i64, i64)], keep_bytes: i64, oldest: i64, present: i64) -> (Vec<i64>, Option<i64>) {
     let mut total: i64 = sizes.iter().map(|(_, bytes)| bytes).sum();
-    let (mut dropped, mut next) = (Vec::new(), None);
+    let mut dropped = Vec::new();
+    let mut next = None;
     for (number, bytes) in sizes {
         if *number < partition(oldest) {
             dropped.push(*number);
@@ -252,6 +250,44 @@ fn expired(sizes: &[(i64, i64)], keep_bytes: i64, oldest: i64, present: i64) -> 
     (dropped, next)
 }
 
+/// Writes blocks, transactions and the index of transactions by account. Returns the number of rows.
+async fn copy_blocks_and_transactions(transaction: &Transaction<'_>, rows: &Rows) -> Result<u64, SinkError> {
+    let mut written = copy!(
+        transaction, "blocks (height, hash, parent, time, epoch, proposer, view, skipped_views, transactions, failed, skipped, batches,
+                 bytes, signalled_version)",
+        [INT8, BYTEA, BYTEA, TIMESTAMPTZ, INT8, INT4, INT8, INT8, INT4, INT4, INT4, INT4, INT8, INT8],
+        &rows.blocks, row => [
+            row.height, row.hash.0.as_slice(), row.parent.0.as_slice(), time(row.time_milliseconds), row.epoch, row.proposer, row.view,
+            row.skipped_views, row.transactions, row.failed, row.skipped, row.batches, row.bytes,
+            row.signalled_version,
+        ]
+    );
+
+    for (number, rows) in by_partition(&rows.transactions, |row| row.height) {
+        let columns = "height, index, id, sender, nonce, kind, failure, recipient, amount, fee, memo, expiry_height,
+                 trace_id, failed_action";
+        written += copy!(
+            transaction, format!("transactions_{number} ({columns})"),
+            [INT8, INT4, BYTEA, BYTEA, NUMERIC, TEXT, TEXT, BYTEA, NUMERIC, NUMERIC, BYTEA, NUMERIC, BYTEA, INT2],
+            rows, row => [
+                row.height, row.index, row.id.as_slice(), row.sender.0.as_slice(), row.nonce, row.kind, row.failure,
+                row.recipient.as_ref().map(|recipient| recipient.0.as_slice()), row.amount, row.fee,
+                Some(row.memo.as_slice()).filter(|memo| !memo.is_empty()), row.expiry_height,
+                Some(row.trace.as_slice()).filter(|trace| **trace != [0; 16]), row.failed_action,
+            ]
+        );
+    }
+
+    for (number, rows) in by_partition(&rows.history, |row| row.height) {
+        written += copy!(
+            transaction, format!("account_transactions_{number} (account, height, index, incoming)"),
+            [BYTEA, INT8, INT4, BOOL],
+            rows, row => [row.account.0.as_slice(), row.height, row.index, row.incoming]
+        );
+    }
+    Ok(written)
+}
+
 /// Upserts one row per changed account, regardless of how often it changed.
 async fn put_accounts(transaction: &Transaction<'_>, rows: &Rows) -> Result<u64, SinkError> {
     let addresses: Vec<&[u8]> = rows.accounts.keys().map(|address| address.0.as_slice()).collect();
@@ -260,8 +296,11 @@ async fn put_accounts(transaction: &Transaction<'_>, rows: &Rows) -> Result<u64,
          SELECT * FROM unnest($1::bytea[], $2::bigint[], $3::bigint[], $4::bigint[], $5::bigint[])
          ON CONFLICT (address) DO UPDATE SET balance = known.balance + EXCLUDED.balance, nonce = known.nonce + EXCLUDED.nonce,
              staked = known.staked + EXCLUDED.staked, updated_height = EXCLUDED.updated_height";
-    let (balances, nonces) = (column(|change| change.balance), column(|change| change.nonce));
-    let (stakes, heights) = (column(|change| change.staked), column(|change| change.height));
+
+    let balances = column(|change| change.balance);
+    let nonces = column(|change| change.nonce);
+    let stakes = column(|change| change.staked);
+    let heights = column(|change| change.height);
     Ok(transaction.execute(sql, &[&addresses, &balances, &nonces, &stakes, &heights]).await?)
 }
 
@@ -276,25 +315,26 @@ async fn put_rare_update(transaction: &Transaction<'_>, update: &RareUpdate) -> 
         }
         RareUpdate::Parameters { height, parameters } => put_parameters(transaction, *height, parameters).await?,
         RareUpdate::Chosen { height, data } => put_set(transaction, *height, data).await?,
-        RareUpdate::Registry { height, index, transaction_index, data } => {
-            put_registry(transaction, (*height, *index, *transaction_index), data).await?;
-        }
+        RareUpdate::Registry { at, data } => put_registry(transaction, *at, data).await?,
     }
     Ok(())
 }
 
 async fn put_set(transaction: &Transaction<'_>, height: i64, data: &EventData) -> Result<(), SinkError> {
     let EventData::ValidatorSetChosen { epoch, hash, power, named, .. } = data else { return Ok(()) };
-    let (epoch, power) = (epoch.cast_signed(), power.cast_signed());
+    let epoch = epoch.cast_signed();
+    let power = power.cast_signed();
     let sql = "INSERT INTO epochs (epoch, chosen_height, validators_hash, total_power) VALUES ($1, $2, $3, $4)";
     transaction.execute(sql, &[&epoch, &height, &hash.0.as_slice(), &power]).await?;
+
     let sql = "INSERT INTO epoch_members VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)";
     for (index, member) in (0_i32..).zip(named) {
         let reputation = i32::from(member.conduct.reputation.get());
-        let turns = member.conduct.turns;
-        let (led, missed) = (turns.led.cast_signed(), turns.missed.cast_signed());
-        let (owner, key, power) =
-            (member.owner.0.as_slice(), member.consensus_key.as_slice(), member.power.cast_signed());
+        let led = member.conduct.turns.led.cast_signed();
+        let missed = member.conduct.turns.missed.cast_signed();
+        let owner = member.owner.0.as_slice();
+        let key = member.consensus_key.as_slice();
+        let power = member.power.cast_signed();
         let values: [Value<'_>; 9] = [&epoch, &index, &owner, &member.name, &key, &power, &reputation, &led, &missed];
         transaction.execute(sql, &values).await?;
     }
@@ -303,11 +343,13 @@ async fn put_set(transaction: &Transaction<'_>, height: i64, data: &EventData) -
 
 async fn put_registry(
     transaction: &Transaction<'_>,
-    (height, index, transaction_index): (i64, i32, Option<i32>),
+    RegistryPosition { height, index, transaction_index }: RegistryPosition,
     data: &EventData,
 ) -> Result<(), SinkError> {
-    let (mut amount, mut key, mut failure) = (None, None, None);
-    let (owner, change) = match data {
+    let mut amount = None;
+    let mut key = None;
+    let mut failure = None;
+    let (owner, new_status) = match data {
         EventData::StakeReserved { owner, amount: moved }
         | EventData::StakeReleased { owner, amount: moved, .. }
         | EventData::StakePaidOut { owner, amount: moved } => {
@@ -330,11 +372,13 @@ async fn put_registry(
         }
         EventData::ValidatorDeactivated { owner } => (owner, Some("Inactive")),
         EventData::ValidatorJailed { owner, consensus_key, slashed, .. } => {
-            (amount, key) = (Some(Number(*slashed)), Some(consensus_key.as_slice()));
+            amount = Some(Number(*slashed));
+            key = Some(consensus_key.as_slice());
             (owner, Some("Jailed"))
         }
         EventData::ReportRefused { owner, consensus_key, failure: why } => {
-            (key, failure) = (Some(consensus_key.as_slice()), Some(why.reason()));
+            key = Some(consensus_key.as_slice());
+            failure = Some(why.reason());
             (owner, None)
         }
         EventData::PowerLimitUpdated { owner, power_max } => {
@@ -347,13 +391,15 @@ async fn put_registry(
         | EventData::ProbationFailed { owner } => (owner, None),
         _ => return Ok(()),
     };
+
     let owner = owner.0.as_slice();
-    if let Some(status) = change {
+    if let Some(status) = new_status {
         // Jailing does not change the validator's requested key.
         let key = key.filter(|_| status == "Active");
         let sql = "UPDATE validators SET status = $2, consensus_key = coalesce($3, consensus_key), updated_height = $4 WHERE owner = $1";
         transaction.execute(sql, &[&owner, &status, &key, &height]).await?;
     }
+
     let sql = "INSERT INTO registry_events VALUES ($1, $2, $3, $4, $5, $6, $7, $8)";
     let values: [Value<'_>; 8] =
         [&height, &index, &data.kind().name(), &owner, &amount, &key, &failure, &transaction_index];

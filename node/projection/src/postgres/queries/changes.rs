@@ -18,12 +18,15 @@ impl Query for v1::ListChangesRequest {
             (None, false) => ("account", (&self.account, Type::BYTEA)),
             _ => return Err(ReadError::Invalid("set either account or asset")),
         };
-        let (fetched, after) = (paging::rows_to_fetch(self.limit)?, paging::parse(&self.after)?);
+        let fetched = paging::rows_to_fetch(self.limit)?;
+        let after = paging::parse(&self.after)?;
+
         // Only the first page can lack new blocks.
         let node_height = if after.is_none() { self.node_height } else { 0 };
         let whole = snapshot.period(&v1::GetStatementRequest { node_height, ..Default::default() }).await?;
         let coverage = snapshot.coverage().await?;
         let period = whole.starting_at(coverage.changes, &coverage);
+
         let [height, index, step] = after.unwrap_or([snapshot.height + 1, 0, 0]);
         let sql = format!(
             "SELECT c.*, t.*, (SELECT time FROM bizra.blocks WHERE height = c.height) FROM bizra.changes c,
@@ -33,6 +36,7 @@ impl Query for v1::ListChangesRequest {
             period.first
         );
         let mut rows = snapshot.client.query_typed(&sql, &[value]).await?;
+
         Ok(v1::ListChangesResponse {
             next: paging::cut(&mut rows, fetched).map(paging::position).unwrap_or_default(),
             changes: rows.iter().map(change).collect(),

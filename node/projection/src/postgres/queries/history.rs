@@ -28,17 +28,24 @@ impl Query for v1::ListTransactionsRequest {
 
     async fn answer(self, Snapshot { client, height }: Snapshot<'_>) -> Result<Self::Response, ReadError> {
         let Self { account, before, limit } = self;
-        let fetched =
-            paging::rows_to_fetch(if limit == 0 { TRANSACTIONS_DEFAULT } else { limit.min(TRANSACTIONS_MAX) })?;
-        let before = before
-            .map_or((i64::MAX, 0), |before| (signed(before.height), i32::try_from(before.index).unwrap_or(i32::MAX)));
+        let limit = if limit == 0 { TRANSACTIONS_DEFAULT } else { limit.min(TRANSACTIONS_MAX) };
+        let fetched = paging::rows_to_fetch(limit)?;
+        let before_height = before.map_or(i64::MAX, |before| signed(before.height));
+        let before_index = before.map_or(0, |before| i32::try_from(before.index).unwrap_or(i32::MAX));
+
         let mut rows = client
             .query_typed(
                 TRANSACTIONS,
-                &[(&account, Type::BYTEA), (&before.0, Type::INT8), (&before.1, Type::INT4), (&fetched, Type::INT8)],
+                &[
+                    (&account, Type::BYTEA),
+                    (&before_height, Type::INT8),
+                    (&before_index, Type::INT4),
+                    (&fetched, Type::INT8),
+                ],
             )
             .await?;
         let has_more = paging::cut(&mut rows, fetched).is_some();
+
         let heights: Vec<i64> = rows.iter().map(|row| row.get("height")).collect();
         let indexes: Vec<i32> = rows.iter().map(|row| row.get("index")).collect();
         let payments = client
@@ -47,6 +54,7 @@ impl Query for v1::ListTransactionsRequest {
                 &[(&account, Type::BYTEA), (&heights, Type::INT8_ARRAY), (&indexes, Type::INT4_ARRAY)],
             )
             .await?;
+
         let mut transactions: Vec<_> = rows.iter().map(transaction).collect();
         for row in &payments {
             let place = Some(place(row));

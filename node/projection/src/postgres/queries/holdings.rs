@@ -16,18 +16,15 @@ impl Query for v1::ListHoldingsRequest {
     type Response = v1::ListHoldingsResponse;
 
     async fn answer(self, snapshot: Snapshot<'_>) -> Result<Self::Response, ReadError> {
-        let (fetched, [after]) = (paging::rows_to_fetch(self.limit)?, paging::parse(&self.after)?.unwrap_or([0]));
+        let fetched = paging::rows_to_fetch(self.limit)?;
+        let [after] = paging::parse(&self.after)?.unwrap_or([0]);
+
         let sql = format!(
             "SELECT * FROM (SELECT * FROM bizra.holdings WHERE address = $1 AND asset > {after} ORDER BY asset LIMIT {fetched}) page
              JOIN bizra.assets USING (asset) ORDER BY asset"
         );
         let mut rows = snapshot.client.query_typed(&sql, &[(&self.account, Type::BYTEA)]).await?;
-        let holding = |row: &Row| v1::AccountHolding {
-            unit: Some(unit(row)),
-            balance: unsigned(row, "balance"),
-            allowed: row.get("allowed"),
-            frozen: row.get("frozen"),
-        };
+
         Ok(v1::ListHoldingsResponse {
             next: paging::cut(&mut rows, fetched).map(|row| unsigned(row, "asset").to_string()).unwrap_or_default(),
             holdings: rows.iter().map(holding).collect(),
@@ -36,6 +33,25 @@ impl Query for v1::ListHoldingsRequest {
     }
 }
 
+fn holding(row: &Row) -> v1::AccountHolding {
+    v1::AccountHolding {
+        unit: Some(unit(row)),
+        balance: unsigned(row, "balance"),
+        allowed: row.get("allowed"),
+        frozen: row.get("frozen"),
+    }
+}
+
+fn holder(row: &Row) -> v1::AssetHolder {
+    v1::AssetHolder {
+        address: bytes(row, "address"),
+        balance: unsigned(row, "balance"),
+        allowed: row.get("allowed"),
+        frozen: row.get("frozen"),
+    }
+}
+
+/// Parses a cursor into the height of the first page and the last address of the previous page.
 fn holder_cursor(cursor: &str) -> Option<(i64, Vec<u8>)> {
     let (height, address) = cursor.split_once('.')?;
     Some((signed(height.parse().ok()?), decode_hex::<32>(address)?.to_vec()))
@@ -51,9 +67,11 @@ impl Query for v1::ListHoldersRequest {
             "" => (snapshot.height, Vec::new()),
             cursor => holder_cursor(cursor).ok_or(ReadError::Invalid(INVALID_CURSOR))?,
         };
-        if !(snapshot.coverage().await?.movements - 1..=snapshot.height).contains(&height) {
+        let covered = snapshot.coverage().await?.movements - 1..=snapshot.height;
+        if !covered.contains(&height) {
             return Err(ReadError::Uncovered);
         }
+
         let client = snapshot.client;
         let following = format!("asset = {} AND address > $1", self.asset);
         let sql = format!(
@@ -61,6 +79,7 @@ impl Query for v1::ListHoldersRequest {
         );
         let bound = client.query_typed(&sql, &[(&after, Type::BYTEA)]).await?.first().map(|row| bytes(row, "address"));
         let end = bound.as_deref().unwrap_or(&[0xff; 32]);
+
         let sql = format!(
             "SELECT address, past.balance, allowed, frozen
              FROM bizra.holdings, bizra.unchecked_balance_at(address, asset, {height}) past
@@ -69,12 +88,7 @@ impl Query for v1::ListHoldersRequest {
         );
         let mut rows = client.query_typed(&sql, &[(&after, Type::BYTEA), (&end, Type::BYTEA)]).await?;
         let last = paging::cut(&mut rows, fetched).map(|row| bytes(row, "address")).or(bound);
-        let holder = |row: &Row| v1::AssetHolder {
-            address: bytes(row, "address"),
-            balance: unsigned(row, "balance"),
-            allowed: row.get("allowed"),
-            frozen: row.get("frozen"),
-        };
+
         Ok(v1::ListHoldersResponse {
             unit: None,
             holders: rows.iter().map(holder).collect(),

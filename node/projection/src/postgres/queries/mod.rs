@@ -52,14 +52,14 @@ struct Snapshot<'a> {
 /// Serves queries on dedicated connections.
 pub struct Reader {
     settings: ConnectionString,
-    turns: Semaphore,
+    permits: Semaphore,
     idle: Mutex<Vec<Connection>>,
 }
 
 impl Postgres {
     /// Returns a reader, which connects on first use.
     pub fn reader(&self) -> Reader {
-        Reader { settings: self.settings.clone(), turns: Semaphore::new(CONNECTIONS_MAX), idle: Mutex::default() }
+        Reader { settings: self.settings.clone(), permits: Semaphore::new(CONNECTIONS_MAX), idle: Mutex::default() }
     }
 }
 
@@ -72,13 +72,14 @@ impl Reader {
 
     async fn read<Q: Query>(&self, request: Request<Q>) -> Result<Response<Q::Response>, Status> {
         let read = async {
-            let _turn = self.turns.acquire().await;
+            let _permit = self.permits.acquire().await;
             // The connection is kept only if its transaction ends, which a canceled request does not ensure.
             let idle = self.idle.lock().await.pop();
             let connection = match idle.filter(|connection| !connection.client.is_closed()) {
                 Some(connection) => connection,
                 None => connect(&self.settings).await?,
             };
+
             let client = &connection.client;
             client.batch_execute(&format!("{BEGIN}; {INDEX_PLANS}")).await?;
             let height = client.query_typed_one("SELECT height FROM bizra.watermark", &[]).await?.get(0);
@@ -87,8 +88,10 @@ impl Reader {
             self.idle.lock().await.push(connection);
             Ok(result)
         };
+
         let unavailable = |error: SinkError| Status::unavailable(error.to_string());
-        within(TIMEOUT, read).await.map_err(unavailable)?.map(Response::new).map_err(|error| match error {
+        let result = within(TIMEOUT, read).await.map_err(unavailable)?;
+        result.map(Response::new).map_err(|error| match error {
             ReadError::Invalid(cause) => Status::invalid_argument(cause),
             ReadError::Uncovered => Status::out_of_range(error.to_string()),
             ReadError::Database(error) => unavailable(error.into()),

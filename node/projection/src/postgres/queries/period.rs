@@ -48,11 +48,13 @@ impl Snapshot<'_> {
 
     /// Resolves the requested period to heights, and cuts off what is not written yet.
     pub(super) async fn period(&self, request: &v1::GetStatementRequest) -> Result<Period, ReadError> {
-        let (from_time, to_time) = (request.from_time_milliseconds, request.to_time_milliseconds);
+        let from_time = request.from_time_milliseconds;
+        let to_time = request.to_time_milliseconds;
         let ends = [request.from_height.zip(request.to_height), from_time.zip(to_time)];
         if ends.into_iter().flatten().any(|(from, to)| from > to) {
             return Err(REVERSED);
         }
+
         let first = match (request.from_height, from_time) {
             (Some(_), Some(_)) => return Err(AMBIGUOUS),
             (None, Some(time)) => self.height_before(time).await? + 1,
@@ -65,6 +67,7 @@ impl Snapshot<'_> {
             (None, Some(time)) => self.height_before(time).await.map(|last| (last, last == self.height))?,
             (None, None) => (self.height, signed(request.node_height).max(first) > self.height),
         };
+
         if first > last + 1 && !is_behind {
             return Err(REVERSED);
         }

@@ -14,7 +14,8 @@ impl Query for v1::GetStatementRequest {
     type Response = v1::GetStatementResponse;
 
     async fn answer(self, snapshot: Snapshot<'_>) -> Result<Self::Response, ReadError> {
-        let (fetched, coverage) = (paging::rows_to_fetch(self.limit)?, snapshot.coverage().await?);
+        let fetched = paging::rows_to_fetch(self.limit)?;
+        let coverage = snapshot.coverage().await?;
         let (period, after) = match paging::parse::<6>(&self.after)? {
             Some([first, last, ..]) if first < coverage.movements || last > snapshot.height => {
                 return Err(ReadError::Uncovered);
@@ -24,9 +25,11 @@ impl Query for v1::GetStatementRequest {
             }
             None => (snapshot.period(&self).await?.starting_at(coverage.movements, &coverage), None),
         };
+
         let Period { first, last, missing } = period;
         let gaps = period.gaps("the projection adds it while --keep-gib leaves room, so retry later");
         let mut page = v1::GetStatementResponse { gaps, height: snapshot.height.cast_unsigned(), ..Default::default() };
+
         // A complete period between two blocks has balances too.
         if first <= last || missing == 0 {
             let asset = i64::from(self.asset);
@@ -37,11 +40,13 @@ impl Query for v1::GetStatementRequest {
                     &[(&self.account, Type::BYTEA), (&asset, Type::INT8), (&first, Type::INT8), (&last, Type::INT8)],
                 )
                 .await?;
-            [page.opening_balance, page.closing_balance] =
-                [0, 1].map(|column: usize| row.get::<_, Option<i64>>(column).map(i64::cast_unsigned));
+            page.opening_balance = row.get::<_, Option<i64>>(0).map(i64::cast_unsigned);
+            page.closing_balance = row.get::<_, Option<i64>>(1).map(i64::cast_unsigned);
         }
+
         if first <= last {
-            (page.from_height, page.to_height) = (Some(first.cast_unsigned()), Some(last.cast_unsigned()));
+            page.from_height = Some(first.cast_unsigned());
+            page.to_height = Some(last.cast_unsigned());
             let mut rows = rows(&snapshot, &self, period, after, fetched).await?;
             if let Some(row) = paging::cut(&mut rows, fetched) {
                 page.next = format!("{first}.{last}.{missing}.{}", paging::position(row));
@@ -61,11 +66,11 @@ async fn rows(
 ) -> Result<Vec<Row>, ReadError> {
     let [height, index, step] = after.unwrap_or(if request.newest_first { [last + 1, -1, 0] } else { [first, -1, 0] });
     // A row comparison does not exclude partitions, so the cursor narrows the heights too.
-    let (beyond, order, first, last) = if request.newest_first {
-        ("<", "DESC", first, last.min(height))
-    } else {
-        (">", "ASC", first.max(height), last)
-    };
+    let first = if request.newest_first { first } else { first.max(height) };
+    let last = if request.newest_first { last.min(height) } else { last };
+    let beyond = if request.newest_first { "<" } else { ">" };
+    let order = if request.newest_first { "DESC" } else { "ASC" };
+
     let sql = format!(
         "SELECT * FROM bizra.statements WHERE account = $1 AND asset = {} AND height BETWEEN {first} AND {last}
              AND (height, index, step) {beyond} ({height}, {index}, {step})
