@@ -59,17 +59,23 @@ impl AdminEndpoint {
         let authentication = listener::Authentication::Certificate(tls, Audience::Operators);
         let connections = listener::accept(listener, authentication, limits, stopped.clone());
         let service = AdminServer::new(AdminService { status, key });
-        let (ledger, assets, maintenance) = (OpenedLater::new(None), OpenedLater::new(None), OpenedLater::new(None));
-        let opened_later = (ledger.clone(), assets.clone(), maintenance.clone());
+
+        let ledger = OpenedLater::new(None);
+        let assets = OpenedLater::new(None);
+        let maintenance = OpenedLater::new(None);
+        let served_ledger = ledger.clone();
+        let served_assets = assets.clone();
+        let served_maintenance = maintenance.clone();
+
         let task = tokio::spawn(supervision::permanent("admin-server", async move {
             let mut stopped = stopped;
             let served = Server::builder()
                 .max_concurrent_streams(STREAMS_PER_CONNECTION_MAX)
                 .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
                 .add_service(service)
-                .add_service(opened_later.0)
-                .add_service(opened_later.1)
-                .add_service(opened_later.2)
+                .add_service(served_ledger)
+                .add_service(served_assets)
+                .add_service(served_maintenance)
                 .serve_with_incoming_shutdown(connections, async move {
                     let _ = stopped.wait_for(|stop| *stop).await;
                 })
@@ -118,7 +124,8 @@ pub fn on_demand_fields(
         }
         // On an error, leave the sizes at zero (unknown), so that the rest of the status is still reported.
         let Space { total_bytes, free_bytes } = Space::of(&data_dir).unwrap_or_default();
-        (status.volume_total_bytes, status.volume_free_bytes) = (total_bytes, free_bytes);
+        status.volume_total_bytes = total_bytes;
+        status.volume_free_bytes = free_bytes;
     }
 }
 
@@ -135,6 +142,7 @@ impl Admin for AdminService {
 
     async fn prove_key(&self, request: Request<ProveKeyRequest>) -> Result<Response<ProveKeyResponse>, Status> {
         let owner = fixed(&request.into_inner().owner, "an owner")?;
+
         let status = self.status.current();
         if status.sync_state() != SyncState::InSync {
             return Err(Status::failed_precondition("the node is not in sync; retry when it has caught up"));
@@ -143,6 +151,7 @@ impl Admin for AdminService {
             let message = format!("the node is not allowed to sign ({})", status.signing_state().as_str_name());
             return Err(Status::failed_precondition(message));
         }
+
         let block = decode_hex(&status.finalized_hash).map(Digest);
         let block = block.ok_or_else(|| Status::failed_precondition("the node has not finalized a block yet"))?;
         let height = status.finalized_height;

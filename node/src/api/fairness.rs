@@ -141,6 +141,7 @@ impl Limits {
         let peer = request.extensions().get::<ConnectInfo<SocketAddr>>();
         let client = peer.map_or(Client::INTERNAL, |peer| Client::at(peer.ip()));
         let client = request.headers().get(CLIENT_HEADER).map_or(client, |user| client.with_user(user.as_bytes()));
+
         let kind = Kind::of(request.uri().path());
         let shares = match kind {
             Kind::Request => &self.requests,
@@ -148,6 +149,7 @@ impl Limits {
             Kind::Stream => &self.streams,
         };
         let share = shares.take(client, 1).ok_or(kind)?;
+
         let counted = |body, counting, held| {
             let bytes = self.buffered_bytes.clone();
             Body::new(CountedBody { body, counting, client, bytes, seen_bytes: 0, held })
@@ -157,6 +159,7 @@ impl Limits {
             Kind::Request => (request.map(|body| counted(body, Counting::Received, Vec::new())), Counting::Unread),
             Kind::Subscription | Kind::Stream => (request, Counting::Nothing),
         };
+
         let response = CLIENT.scope(client, next.run(request)).await;
         Ok(response.map(|body| counted(body, counting, vec![share])))
     }
@@ -200,6 +203,7 @@ impl CountedBody {
         if self.counting == Counting::Nothing || self.seen_bytes <= UNCOUNTED_BYTES {
             return Ok(());
         }
+
         // The minimum covers the cost of keeping many tiny frames.
         let share = self.bytes.take(self.client, data.len().max(size_of::<Share>())).ok_or_else(|| {
             axum::Error::new(Status::resource_exhausted("this client has too much data in transit; retry shortly"))

@@ -21,6 +21,7 @@ use tonic::server::NamedService as _;
 use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
+use tonic_health::server::HealthReporter;
 
 use super::grpc_events::EventsService;
 use super::grpc_submissions::{Answers, SubmissionsService, one_by_one, open};
@@ -61,24 +62,44 @@ pub(super) fn assets_endpoint(gateway: Gateway) -> AssetsServer<LedgerService> {
 pub async fn serve_grpc(
     gateway: Gateway,
     listener: ClientListener,
-    mut ready: watch::Receiver<bool>,
+    ready: watch::Receiver<bool>,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(), GatewayError> {
     let (health, health_service) = tonic_health::server::health_reporter();
-    // Tools use either version of the reflection protocol. The node's other services are on other ports.
-    let reflection = || {
-        tonic_reflection::server::Builder::configure()
-            .register_encoded_file_descriptor_set(v1::FILE_DESCRIPTOR_SET)
-            .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-            .with_service_name(LedgerServer::<LedgerService>::NAME)
-            .with_service_name(AccountsServer::<LedgerService>::NAME)
-            .with_service_name(AssetsServer::<LedgerService>::NAME)
-            .with_service_name(EventsServer::<EventsService>::NAME)
-            .with_service_name(StatementsServer::<LedgerService>::NAME)
-            .with_service_name(SubmissionsServer::<SubmissionsService>::NAME)
-            .with_service_name(tonic_health::pb::health_server::SERVICE_NAME)
+    let routes = add_services(Routes::new(health_service), gateway)?;
+
+    let (stop, mut stopped) = watch::channel(false);
+    let stopping = stop.subscribe();
+    let server = Server::builder()
+        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+        .max_concurrent_streams(CALLS_PER_CONNECTION_MAX)
+        // With the default of 20, one user who cancels calls could close a connection that a proxy shares among users.
+        .http2_max_pending_accept_reset_streams(Some(CALLS_PER_CONNECTION_MAX as usize))
+        .add_routes(routes)
+        .serve_with_incoming_shutdown(listener.into_stream(), async move {
+            // An error means that the sender was dropped, which also means shutdown.
+            let _ = stopped.wait_for(|&stopped| stopped).await;
+        });
+
+    let grace_period = async move {
+        shutdown.await;
+        stop.send_replace(true);
+        tokio::time::sleep(SHUTDOWN_GRACE).await;
     };
-    let (reflection, reflection_alpha) = (reflection().build_v1()?, reflection().build_v1alpha()?);
+    tokio::select! {
+        result = server => Ok(result?),
+        () = grace_period => Ok(()),
+        () = report_health(health, ready, stopping) => Ok(()),
+    }
+}
+
+/// Adds reflection and the client services, and limits each client to its share of all routes.
+fn add_services(routes: Routes, gateway: Gateway) -> Result<Routes, GatewayError> {
+    // Tools use either version of the reflection protocol.
+    let reflection = reflection_builder().build_v1()?;
+    let reflection_alpha = reflection_builder().build_v1alpha()?;
+
     let events = EventsServer::new(EventsService { gateway: gateway.clone() })
         .max_decoding_message_size(EVENTS_REQUEST_MAX_BYTES);
     let submissions = SubmissionsServer::new(SubmissionsService { gateway: gateway.clone() })
@@ -88,8 +109,9 @@ pub async fn serve_grpc(
     let assets = assets_endpoint(gateway.clone());
     let statements = StatementsServer::new(LedgerService { gateway: gateway.clone() })
         .max_decoding_message_size(ACCOUNTS_REQUEST_MAX_BYTES);
+
     let limits = axum::middleware::from_fn_with_state(gateway.limits.clone(), fairness::limit_grpc);
-    let routes = Routes::new(health_service)
+    let limited = routes
         .add_service(reflection)
         .add_service(reflection_alpha)
         .add_service(ledger_endpoint(gateway))
@@ -100,45 +122,40 @@ pub async fn serve_grpc(
         .add_service(submissions)
         .into_axum_router()
         .layer(limits);
-    let (stop, mut stopped) = watch::channel(false);
-    let mut stopping = stop.subscribe();
-    let server = Server::builder()
-        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
-        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
-        .max_concurrent_streams(CALLS_PER_CONNECTION_MAX)
-        // With the default of 20, one user who cancels calls could close a connection that a proxy shares among users.
-        .http2_max_pending_accept_reset_streams(Some(CALLS_PER_CONNECTION_MAX as usize))
-        .add_routes(routes.into())
-        .serve_with_incoming_shutdown(listener.into_stream(), async move {
-            // An error means that the sender was dropped, which also means shutdown.
-            let _ = stopped.wait_for(|&stopped| stopped).await;
-        });
-    let cut = async move {
-        shutdown.await;
-        stop.send_replace(true);
-        tokio::time::sleep(SHUTDOWN_GRACE).await;
-    };
-    let report = async move {
-        loop {
-            let serving = *ready.borrow_and_update();
-            if serving {
-                health.set_serving::<LedgerServer<LedgerService>>().await;
-            } else {
-                health.set_not_serving::<LedgerServer<LedgerService>>().await;
-            }
-            tokio::select! {
-                change = ready.changed() => if change.is_err() { break },
-                _ = stopping.changed() => break,
-            }
+    Ok(limited.into())
+}
+
+/// Lists the services of this port. The node's other services are on other ports.
+fn reflection_builder() -> tonic_reflection::server::Builder<'static> {
+    tonic_reflection::server::Builder::configure()
+        .register_encoded_file_descriptor_set(v1::FILE_DESCRIPTOR_SET)
+        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+        .with_service_name(LedgerServer::<LedgerService>::NAME)
+        .with_service_name(AccountsServer::<LedgerService>::NAME)
+        .with_service_name(AssetsServer::<LedgerService>::NAME)
+        .with_service_name(EventsServer::<EventsService>::NAME)
+        .with_service_name(StatementsServer::<LedgerService>::NAME)
+        .with_service_name(SubmissionsServer::<SubmissionsService>::NAME)
+        .with_service_name(tonic_health::pb::health_server::SERVICE_NAME)
+}
+
+/// Mirrors `ready` in the health service until shutdown begins. Never returns.
+async fn report_health(health: HealthReporter, mut ready: watch::Receiver<bool>, mut stopping: watch::Receiver<bool>) {
+    loop {
+        let serving = *ready.borrow_and_update();
+        if serving {
+            health.set_serving::<LedgerEndpoint>().await;
+        } else {
+            health.set_not_serving::<LedgerEndpoint>().await;
         }
-        health.set_not_serving::<LedgerServer<LedgerService>>().await;
-        std::future::pending::<()>().await;
-    };
-    tokio::select! {
-        result = server => Ok(result?),
-        () = cut => Ok(()),
-        () = report => Ok(()),
+        tokio::select! {
+            change = ready.changed() => if change.is_err() { break },
+            _ = stopping.changed() => break,
+        }
     }
+
+    health.set_not_serving::<LedgerEndpoint>().await;
+    std::future::pending::<()>().await;
 }
 
 /// Implements the Ledger, Accounts, Assets and Statements services on top of a gateway.
@@ -201,6 +218,7 @@ impl Ledger for LedgerService {
             let message = format!("a request may contain at most {REQUEST_TRANSACTIONS_MAX} transactions");
             return call.answer(Err(Status::invalid_argument(message)));
         }
+
         let admissions = self.gateway.client_pool().submit(transactions, trace).await;
         let admissions = admissions.into_iter().map(v1::Admission::from).collect();
         call.answer(Ok(v1::SubmitResponse { admissions }))
@@ -337,6 +355,7 @@ impl Ledger for LedgerService {
             let (OwnerState { validator, stake, turns, standing, ballots }, height) =
                 self.gateway.validator(owner, wanted).await?;
             let stake_per_power = self.gateway.stake_per_power().await?;
+
             let unbonding = stake.unbonding.iter();
             let unbonding = unbonding.map(|part| v1::Unbonding { epoch: part.epoch, amount: part.amount }).collect();
             let approval = |(owner, power_max): (Address, u64)| v1::PowerLimit { owner: owner.0.to_vec(), power_max };
@@ -354,6 +373,7 @@ impl Ledger for LedgerService {
                 capacity_vote: ballots.capacity.map(v1::Capacity::from),
                 ..Default::default()
             };
+
             Ok(match validator {
                 None => stakes,
                 Some(validator) => v1::GetValidatorResponse {

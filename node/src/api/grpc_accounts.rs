@@ -24,8 +24,10 @@ impl Accounts for LedgerService {
             }
             let addresses: Vec<Address> =
                 addresses.iter().map(|bytes| fixed(bytes, "an address").map(Address)).collect::<Result<_, _>>()?;
+
             self.gateway.ensure_current().await?;
             let accounts = self.gateway.read(move |gateway| gateway.ledger.accounts(&addresses)).await?;
+
             let message = |Account { balance, nonce, .. }| AccountState { balance, nonce };
             Ok(GetAccountsResponse { accounts: accounts.into_iter().map(message).collect() })
         })

@@ -33,8 +33,10 @@ impl Events for EventsService {
     ) -> Result<Response<Self::SubscribeStream>, Status> {
         let has = |key: &str| request.metadata().contains_key(key);
         // Both are opt-in, because other subscribers would mistake a heartbeat for an event.
-        let (beats, cursors) = (has(HEARTBEAT), has(CURSORS));
+        let wants_heartbeats = has(HEARTBEAT);
+        let wants_cursors = has(CURSORS);
         let has_start = request.get_ref().from.is_some() || has(AFTER);
+
         let call = self.gateway.metrics.call("Subscribe");
         let subscription = call.answer(self.subscription(request).await)?.into_inner();
         let metadata = [
@@ -42,13 +44,15 @@ impl Events for EventsService {
             (AFTER, subscription.cursor().map(Cursor::to_string)),
             (LINEAGE, Some(self.gateway.events.lineage().to_string())),
         ];
+
         let heartbeat = move |pause: Pause, cursor: Option<&Cursor>| {
-            if cursors {
+            if wants_cursors {
                 return Some(cursor.map(progress).unwrap_or_default());
             }
-            (beats && pause == Pause::Idle).then(v1::Event::default)
+            (wants_heartbeats && pause == Pause::Idle).then(v1::Event::default)
         };
         let events = messages(subscription, self.gateway.clone(), heartbeat);
+
         let mut response = Response::<Self::SubscribeStream>::new(Box::pin(events));
         for (key, value) in metadata {
             if let Some(value) = value.and_then(|value| value.parse().ok()) {
@@ -122,6 +126,7 @@ impl EventsService {
         request: Request<v1::SubscribeRequest>,
     ) -> Result<Subscription<Vec<v1::Event>>, Status> {
         self.gateway.reach_requested(request.metadata()).await?;
+
         let cursors = request.metadata().contains_key(CURSORS);
         let [cursor, accounts, assets] = [AFTER, ACCOUNTS, ASSETS].map(|key| text(request.metadata(), key));
         let v1::SubscribeRequest { from, after, types, history_only } = request.into_inner();
@@ -132,6 +137,7 @@ impl EventsService {
             Some(text) => Some(text.parse::<Cursor>().map_err(|error| Status::invalid_argument(error.to_string()))?),
             None => from.filter(|_| after).map(Cursor::from),
         };
+
         let request = SubscriptionRequest { from, after, filter, cursors, follow: !history_only };
         let form = |events: Vec<Event>| events.into_iter().map(v1::Event::from).collect();
         Ok(self.gateway.events.subscribe(request, form).await?)

@@ -107,18 +107,18 @@ pub(super) fn one_by_one(event: StreamEvent) -> Vec<v1::SubmitEvent> {
 /// One message for a round of admissions, and one for each block.
 fn progress(event: StreamEvent) -> Vec<v1::SubmitProgress> {
     match event {
-        StreamEvent::Admissions(admissions) => vec![of_round(admissions)],
+        StreamEvent::Admissions(admissions) => vec![round_progress(admissions)],
         StreamEvent::Receipts(receipts) => {
-            receipts.chunk_by(|(_, one), (_, other)| one.height == other.height).map(of_block).collect()
+            receipts.chunk_by(|(_, one), (_, other)| one.height == other.height).map(block_progress).collect()
         }
     }
 }
 
-fn of_round(admissions: Vec<(u64, Admission)>) -> v1::SubmitProgress {
+fn round_progress(admissions: Vec<(u64, Admission)>) -> v1::SubmitProgress {
     let mut message = v1::SubmitProgress::default();
     for (number, admission) in admissions {
         match admission.result {
-            Ok(()) => add(&mut message.admitted, number),
+            Ok(()) => add_to_ranges(&mut message.admitted, number),
             Err(why) => {
                 message.refused.push(v1::Unsuccessful {
                     number,
@@ -132,12 +132,12 @@ fn of_round(admissions: Vec<(u64, Admission)>) -> v1::SubmitProgress {
     message
 }
 
-fn of_block(receipts: &[(u64, Receipt)]) -> v1::SubmitProgress {
+fn block_progress(receipts: &[(u64, Receipt)]) -> v1::SubmitProgress {
     let mut message = v1::SubmitProgress::default();
     for &(number, receipt) in receipts {
         message.height = receipt.height;
         match receipt.failure {
-            None => add(&mut message.applied, number),
+            None => add_to_ranges(&mut message.applied, number),
             Some(why) => {
                 message.failed.push(v1::Unsuccessful {
                     number,
@@ -151,7 +151,7 @@ fn of_block(receipts: &[(u64, Receipt)]) -> v1::SubmitProgress {
     message
 }
 
-fn add(ranges: &mut Vec<v1::NumberRange>, number: u64) {
+fn add_to_ranges(ranges: &mut Vec<v1::NumberRange>, number: u64) {
     match ranges.last_mut() {
         Some(last) if last.first + u64::from(last.count) == number => last.count += 1,
         _ => ranges.push(v1::NumberRange { first: number, count: 1 }),

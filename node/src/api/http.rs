@@ -75,6 +75,7 @@ pub(super) async fn transaction(
     let Query(query) = query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
     let wait = Duration::from_millis(query.wait_milliseconds).min(WAIT_MAX);
     let found = gateway.transaction(id, wait).await?;
+
     let receipt = found.receipt;
     Ok(Json(TransactionBody {
         id: receipt.id.to_string(),
@@ -219,6 +220,7 @@ pub(super) async fn validator(
     let owner = path_address(owner)?;
     let (OwnerState { validator, stake, turns, standing, ballots }, height) =
         gateway.validator(owner, height(query)?).await?;
+
     let unbonding = stake.unbonding.iter();
     let approval =
         |(owner, limit): (Address, u64)| PowerLimitBody { owner: owner.to_string(), power_max: limit.to_string() };
@@ -316,8 +318,7 @@ pub(super) async fn validator_set(
     let set = gateway.validator_set(number_or_latest(epoch, "an epoch")?).await?;
     let hash = set.hash().to_string();
     let members = set.members.into_iter().map(|member| v1::ValidatorSetMember::from(member).into()).collect();
-    let (epoch, cutoff, protocol_version) = (set.epoch, set.cutoff, set.version);
-    Ok(Json(ValidatorSetBody { epoch, cutoff, protocol_version, hash, members }))
+    Ok(Json(ValidatorSetBody { epoch: set.epoch, cutoff: set.cutoff, protocol_version: set.version, hash, members }))
 }
 
 #[derive(Serialize, ToSchema)]
@@ -430,6 +431,7 @@ pub(super) async fn blocks(
     if !(1..=BLOCKS_MAX).contains(&limit) {
         return Err(Problem::bad_request(format!("limit must be 1 to {BLOCKS_MAX}")));
     }
+
     let blocks = gateway.blocks(query.from, limit).await?.into_iter().map(BlockBody::from).collect();
     Ok(Json(BlocksBody { blocks }))
 }

@@ -96,10 +96,12 @@ pub(super) async fn events(
     let outcome = result.as_ref().map_or_else(Problem::reason, |_| "Ok");
     gateway.metrics.count("http", "Events", outcome);
     let (subscription, ids) = result?;
+
     let open = gateway.metrics.open_subscription();
     let id = ids.line(subscription.cursor());
     let beginning = Bytes::from(format!("retry: {RETRY_MILLISECONDS}\n{id}\n"));
     let beginning = stream::iter([Ok::<_, std::convert::Infallible>(beginning)]);
+
     let parts = stream::unfold(Some((subscription, gateway, open)), move |state| async move {
         let (mut subscription, gateway, open) = state?;
         let (text, state) = match tokio::time::timeout(HEARTBEAT_INTERVAL, subscription.next()).await {
@@ -118,6 +120,7 @@ pub(super) async fn events(
         };
         Some((Ok(Bytes::from(text)), state))
     });
+
     let headers = [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-store"), BUFFERING];
     Ok((headers, Body::from_stream(futures::StreamExt::chain(beginning, parts))).into_response())
 }
@@ -133,16 +136,21 @@ async fn subscribe(
     let from = query.from.as_deref().map(position).transpose()?;
     let last_id = headers.get(LAST_EVENT_ID).map(|id| cursor(id.to_str().unwrap_or_default())).transpose()?;
     let after = last_id.or(query.after.as_deref().map(cursor).transpose()?);
+
     let types = query.types.iter().flat_map(|types| types.split(','));
     let filter =
         Filter::parse(types, query.accounts.as_deref(), query.assets.as_deref()).map_err(Problem::bad_request)?;
-    let cursors = query.cursors || (from.is_none() && after.is_none());
+
+    let has_start = from.is_some() || after.is_some();
+    let cursors = query.cursors || !has_start;
     let request = SubscriptionRequest { from, after, filter, cursors, follow: query.follow };
-    let (ids, lineage) = (if query.cursors { Ids::Cursors } else { Ids::Positions }, gateway.events.lineage().clone());
-    Ok((gateway.events.subscribe(request, move |events| part(events, ids, &lineage)).await?, ids))
+    let ids = if query.cursors { Ids::Cursors } else { Ids::Positions };
+    let lineage = gateway.events.lineage().clone();
+    let subscription = gateway.events.subscribe(request, move |events| format_events(events, ids, &lineage)).await?;
+    Ok((subscription, ids))
 }
 
-fn part(events: Vec<Event>, ids: Ids, lineage: &Lineage) -> String {
+fn format_events(events: Vec<Event>, ids: Ids, lineage: &Lineage) -> String {
     let mut text = String::new();
     for event in events {
         let id = ids.line(Some(&lineage.cursor(&event)));

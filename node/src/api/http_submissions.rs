@@ -20,6 +20,9 @@ use crate::mempool::Rejection;
 /// Largest request body: the longest transaction in hex, and JSON around it.
 pub(super) const BODY_MAX_BYTES: usize = 4 * 1024;
 
+/// The first bytes of data that is compressed with gzip.
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+
 const JSON_FORM: &str = r#"{"transaction": "<hex>"}"#;
 const TEXT_HINT: &str = "the body is text; decode the hex, or send it in JSON as application/json";
 
@@ -53,6 +56,7 @@ pub(super) async fn submit(
     let result = admit(&gateway, &headers, body).await;
     let outcome = result.as_ref().map_or_else(Problem::reason, |_| "Admitted");
     gateway.metrics.count("http", "Submit", outcome);
+
     let id = result?;
     let location = [(header::LOCATION, format!("/v1/transactions/{id}"))];
     Ok((StatusCode::ACCEPTED, location, Json(Submitted { id: id.to_string() })).into_response())
@@ -63,19 +67,15 @@ async fn admit(
     headers: &HeaderMap,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<TransactionId, Problem> {
-    let body = body.map_err(|rejection| match rejection.status() {
-        StatusCode::PAYLOAD_TOO_LARGE => {
-            let detail = format!("a request body may have at most {BODY_MAX_BYTES} bytes");
-            Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "TooLarge", detail)
-        }
-        _ => Problem::bad_request(rejection.body_text()),
-    })?;
+    let body = body.map_err(|rejection| body_problem(&rejection))?;
     let header = |name| headers.get(name).map_or(&b""[..], HeaderValue::as_bytes);
     let hint = encoding_hint(header(header::CONTENT_ENCODING), &body);
     let transaction = read_transaction(header(header::CONTENT_TYPE), body.clone())
         .map_err(|why| Problem::bad_request(why).with_hint(hint.as_deref()))?;
+
     let trace = gateway.trace_id(headers.get(TRACEPARENT).map(HeaderValue::as_bytes), 1);
     let admission = gateway.client_pool().submit(vec![transaction], trace).await.pop();
+
     match admission.map(|admission| (admission.id, admission.result)) {
         Some((Some(id), Ok(()))) => Ok(id),
         Some((_, Err(rejection @ Rejection::Malformed(_)))) => {
@@ -89,6 +89,14 @@ async fn admit(
     }
 }
 
+fn body_problem(rejection: &BytesRejection) -> Problem {
+    if rejection.status() == StatusCode::PAYLOAD_TOO_LARGE {
+        let detail = format!("a request body may have at most {BODY_MAX_BYTES} bytes");
+        return Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "TooLarge", detail);
+    }
+    Problem::bad_request(rejection.body_text())
+}
+
 fn is_raw(content_type: &[u8]) -> bool {
     let media_type = content_type.split(|byte| *byte == b';').next().unwrap_or_default();
     media_type.trim_ascii().eq_ignore_ascii_case(b"application/octet-stream")
@@ -98,7 +106,7 @@ fn is_raw(content_type: &[u8]) -> bool {
 /// clients name a character set in `Content-Encoding`.
 pub(super) fn encoding_hint(content_encoding: &[u8], body: &[u8]) -> Option<String> {
     match String::from_utf8_lossy(content_encoding).as_ref() {
-        _ if body.starts_with(&[0x1f, 0x8b]) => Some("the body is compressed with gzip; send it uncompressed".into()),
+        _ if body.starts_with(&GZIP_MAGIC) => Some("the body is compressed with gzip; send it uncompressed".into()),
         "" | "identity" => None,
         encoding => Some(format!("Content-Encoding {encoding} is not supported")),
     }
@@ -110,6 +118,7 @@ pub fn read_transaction(content_type: &[u8], body: Bytes) -> Result<Bytes, Strin
     if is_raw(content_type) {
         return Ok(body);
     }
+
     let unreadable =
         |error: &dyn std::fmt::Display| format!("send {JSON_FORM}, or the bytes as application/octet-stream: {error}");
     let text = text::decode(&body).map_err(|error| unreadable(&error))?;

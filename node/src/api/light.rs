@@ -22,7 +22,7 @@ use crate::storage::StorageError;
 /// Maximum links in one response. With 128 validators, a link is 22 KB.
 const LINKS_MAX: usize = 32;
 
-/// How long one request searches for changes. With the wait for a read turn, it fits into one attempt of the gateway.
+/// How long one request searches for changes. With the wait for a read permit, it fits into one attempt of the gateway.
 const SEARCH_TIME_MAX: Duration = Duration::from_millis(100);
 
 /// Selects the headers to return.
@@ -54,6 +54,7 @@ impl Gateway {
             if let Some(gap) = gateway.blocks.link_gap()?.filter(|gap| gap.contains(&Epoch(from))) {
                 return Ok(Err(QueryError::LinksBehind { first: gap.start.0, last: gap.end.0 - 1 }));
             }
+
             if changes_only {
                 let link_of = |epoch| Ok(gateway.blocks.epoch_links(Epoch(epoch), 1)?.pop());
                 return gateway.link_changes.page(link_of, from, limit, SEARCH_TIME_MAX).map(Ok);
@@ -84,6 +85,7 @@ impl Gateway {
                     }
                 }
             };
+
             let headers = gateway.blocks.finalized_headers(from)?;
             let missing = if from.0 < oldest {
                 QueryError::Pruned { oldest }

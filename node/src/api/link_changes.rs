@@ -12,6 +12,8 @@ use bytes::Bytes;
 use super::light::{LinkPage, decode_link};
 use crate::storage::StorageError;
 
+const EPOCHS_PER_WORD: u64 = u64::BITS as u64;
+
 /// The epochs whose links are known to change nothing, as a bit set in words of 64. Cheap to clone.
 #[derive(Clone, Default)]
 pub(super) struct LinkChanges(Arc<Mutex<BTreeMap<u64, u64>>>);
@@ -31,17 +33,21 @@ impl LinkChanges {
         let voters = |link: Bytes| {
             decode_link(link).map(|link| link.next.iter().map(|member| (member.key, member.power)).collect::<Vec<_>>())
         };
+
         let start = Instant::now();
-        let mut current = from.checked_sub(1).map_or(Ok(None), &link_of)?.map(voters).transpose()?;
+        let previous_link = from.checked_sub(1).map_or(Ok(None), &link_of)?;
+        let mut current = previous_link.map(voters).transpose()?;
+
         let mut page = LinkPage { links: Vec::new(), next: self.skip_unchanged(from) };
         while let Some(link) = link_of(page.next)? {
             let next = Some(voters(link.clone())?);
             if next == current {
-                *self.words().entry(page.next / 64).or_default() |= 1 << (page.next % 64);
+                self.mark_unchanged(page.next);
             } else {
                 page.links.push(link);
                 current = next;
             }
+
             page.next = self.skip_unchanged(page.next.saturating_add(1));
             if page.links.len() >= limit || start.elapsed() >= time {
                 break;
@@ -50,10 +56,19 @@ impl LinkChanges {
         Ok(page)
     }
 
+    fn mark_unchanged(&self, epoch: u64) {
+        *self.words().entry(epoch / EPOCHS_PER_WORD).or_default() |= 1 << (epoch % EPOCHS_PER_WORD);
+    }
+
+    /// Returns the first epoch from `epoch` on whose link is not known to change nothing.
     fn skip_unchanged(&self, mut epoch: u64) -> u64 {
         let words = self.words();
-        while let Some(count @ 1..) = words.get(&(epoch / 64)).map(|word| (word >> (epoch % 64)).trailing_ones()) {
-            epoch += u64::from(count);
+        while let Some(word) = words.get(&(epoch / EPOCHS_PER_WORD)) {
+            let unchanged = (word >> (epoch % EPOCHS_PER_WORD)).trailing_ones();
+            if unchanged == 0 {
+                break;
+            }
+            epoch += u64::from(unchanged);
         }
         epoch
     }

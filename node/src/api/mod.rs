@@ -31,6 +31,7 @@ mod parameters;
 mod policy;
 mod problem;
 mod queries;
+mod read_limits;
 mod read_model;
 mod routes;
 mod statements;
@@ -39,7 +40,6 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 mod trace;
-mod turns;
 
 pub use http::MemberBody;
 pub use policy::{CapacityBody, PolicyBody, PowerLimitBody};
@@ -54,7 +54,7 @@ use tonic::transport::Channel;
 
 use self::fairness::Limits;
 use self::link_changes::LinkChanges;
-use self::turns::ReadTurns;
+use self::read_limits::ReadLimits;
 use crate::block_store::BlockReader;
 use crate::event_store::EventLog;
 use crate::mempool::TransactionPool;
@@ -103,9 +103,9 @@ pub struct Gateway {
     metrics: GatewayMetrics,
     limits: Limits,
     reads: Arc<Semaphore>,
-    read_turns: ReadTurns,
-    /// Separate from `read_turns`, so that a slow read model does not delay other queries.
-    history_turns: ReadTurns,
+    read_limits: ReadLimits,
+    /// Separate from `read_limits`, so that a slow read model does not delay other queries.
+    history_limits: ReadLimits,
     history: Option<Channel>,
     traces: Traces,
     status: Option<StatusHandle>,
@@ -122,7 +122,6 @@ impl Gateway {
         events: EventLog,
         metrics: GatewayMetrics,
     ) -> Self {
-        let reads = Arc::new(Semaphore::new(READS_AT_ONCE_MAX));
         Self {
             chain,
             genesis_hash,
@@ -133,9 +132,9 @@ impl Gateway {
             events,
             limits: Limits::new(metrics.clone()),
             metrics,
-            reads,
-            read_turns: ReadTurns::default(),
-            history_turns: ReadTurns::default(),
+            reads: Arc::new(Semaphore::new(READS_AT_ONCE_MAX)),
+            read_limits: ReadLimits::default(),
+            history_limits: ReadLimits::default(),
             history: None,
             traces: Traces::default(),
             status: None,

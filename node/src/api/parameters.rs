@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use axum::extract::{MatchedPath, Query, Request, State};
+use axum::http::Uri;
 use axum::middleware::Next;
 use axum::response::Response;
 use utoipa::openapi::path::{ParameterBuilder, ParameterIn};
@@ -46,6 +47,7 @@ pub(super) async fn reach(
     let heights = minimums.iter().map(|part| part.split_once('=')?.1.parse::<u64>().ok());
     let heights: Vec<u64> =
         heights.collect::<Option<_>>().ok_or_else(|| Problem::bad_request("minHeight must be a block height"))?;
+
     if let Some(minimum) = heights.into_iter().max().map(MinHeight::new) {
         let uri = format!("{}?{}", request.uri().path(), rest.join("&")).parse();
         *request.uri_mut() = uri.map_err(|_| Problem::bad_request("the address is not valid"))?;
@@ -76,6 +78,15 @@ impl Described {
     }
 }
 
+/// True if the query has the parameter [`WAIT`] only under a percent-encoded name.
+fn has_encoded_wait(uri: &Uri, query: &str) -> bool {
+    if !query.contains('%') {
+        return false;
+    }
+    let Ok(Query(decoded)) = Query::<BTreeMap<String, String>>::try_from_uri(uri) else { return false };
+    decoded.contains_key(WAIT) && !query.split('&').any(|parameter| name(parameter) == WAIT)
+}
+
 /// Rejects a parameter that only other routes have, such as `height` for a validator set, because the client would
 /// take the response for one that honors it. Names without a meaning in the API, such as cache busters, pass.
 pub(super) async fn reject_foreign(
@@ -84,15 +95,14 @@ pub(super) async fn reject_foreign(
     next: Next,
 ) -> Result<Response, Problem> {
     let own = request.extensions().get::<MatchedPath>().and_then(|route| routes.get(route.as_str()));
-    if let (Some(own), Some(query)) = (own, request.uri().query()) {
+    if let Some(own) = own
+        && let Some(query) = request.uri().query()
+    {
         // A gateway would not recognize it, would apply its short timeout, and would eject the node for being slow.
-        if query.contains('%')
-            && let Ok(Query(decoded)) = Query::<BTreeMap<String, String>>::try_from_uri(request.uri())
-            && decoded.contains_key(WAIT)
-            && !query.split('&').any(|parameter| name(parameter) == WAIT)
-        {
+        if has_encoded_wait(request.uri(), query) {
             return Err(Problem::bad_request(format!("write the name {WAIT} without percent-encoding")));
         }
+
         let is_foreign = |name: &&str| !own.contains(*name) && routes.values().any(|names| names.contains(*name));
         if let Some(foreign) = query.split('&').map(name).find(is_foreign) {
             let accepted = own.iter().map(String::as_str).collect::<Vec<_>>().join(", ");

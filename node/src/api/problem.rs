@@ -36,8 +36,14 @@ pub(super) struct Problem {
 impl Problem {
     pub(super) fn new(status: StatusCode, reason: &'static str, detail: impl Into<String>) -> Self {
         let retry = matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE);
-        let (status, detail) = (status.as_u16(), detail.into());
-        Self { kind: "about:blank", title: reason, status, detail, retry, common_height: None }
+        Self {
+            kind: "about:blank",
+            title: reason,
+            status: status.as_u16(),
+            detail: detail.into(),
+            retry,
+            common_height: None,
+        }
     }
 
     pub(super) fn bad_request(detail: impl Into<String>) -> Self {
@@ -115,6 +121,7 @@ impl From<QueryError> for Problem {
                 | QueryError::LinksBehind { .. }
                 | QueryError::HistoryAway
         );
+
         let (status, reason) = match error {
             // Not 410: the transaction may be pending, and clients poll on 404.
             QueryError::NotFound(_) | QueryError::NotYet(_) | QueryError::NoReceiptSince { .. } => {
@@ -134,6 +141,7 @@ impl From<QueryError> for Problem {
             QueryError::Storage(_) => (StatusCode::INTERNAL_SERVER_ERROR, "StorageFailed"),
             QueryError::Stopping | QueryError::Stale(_) => (StatusCode::SERVICE_UNAVAILABLE, "Unavailable"),
         };
+
         let problem = Self::new(status, reason, error.to_string());
         Self { retry: retry || problem.retry, ..problem }
     }

@@ -111,6 +111,15 @@ pub(super) struct Chain {
     pub(super) entries: Option<u64>,
 }
 
+/// The proof of a finalized transaction, and the heights that explain its absence.
+struct ProofLookup {
+    proof: Option<InclusionProof>,
+    /// Height of the transaction's block.
+    height: u64,
+    executed: u64,
+    oldest: u64,
+}
+
 /// The batch of the previous lookup, which neighboring transactions share.
 #[derive(Default)]
 pub(super) struct LastBatch {
@@ -123,14 +132,17 @@ impl Gateway {
         &self,
         read: impl FnOnce(&Self) -> Result<T, StorageError> + Send + 'static,
     ) -> Result<T, QueryError> {
-        let turn = self.read_turns.take(fairness::client()).await?;
-        let permit = self.reads.clone().acquire_owned().await.map_err(|_| QueryError::Stopping)?;
+        let client_permit = self.read_limits.take(fairness::client()).await?;
+        let node_permit = self.reads.clone().acquire_owned().await.map_err(|_| QueryError::Stopping)?;
+
         let gateway = self.clone();
         let read = move |gateway: &Self| {
-            let _held = (turn, permit);
+            // The thread holds the permits, because it continues if the request is canceled.
+            let _held = (client_permit, node_permit);
             read(gateway)
         };
         let result = tokio::task::spawn_blocking(move || read(&gateway)).await.map_err(|_| QueryError::Stopping)?;
+
         result.map_err(|error| {
             tracing::error!(%error, "cannot read the database for a request");
             QueryError::Storage(error)
@@ -186,6 +198,7 @@ impl Gateway {
     ) -> Result<FinalizedTransaction, QueryError> {
         // A receipt is final on any node, but only a node that was current before the lookup knows of its absence.
         let current = self.ensure_current().await;
+
         // Register before the first read, so that finalization between the read and the wait is not missed.
         let mut waiter = match wait {
             Duration::ZERO => None,
@@ -195,6 +208,7 @@ impl Gateway {
             return Ok(found);
         }
         current?;
+
         if let Some(waiter) = &mut waiter
             && let Ok(notice) = tokio::time::timeout(wait.min(WAIT_MAX), waiter.receipt()).await
         {
@@ -203,6 +217,7 @@ impl Gateway {
                 return Ok(found);
             }
         }
+
         // The node may have been cut off during the wait.
         self.check_current()?;
         self.no_receipt().await
@@ -229,12 +244,14 @@ impl Gateway {
         let Some(record) = self.ledger.transaction(&id)? else {
             return Ok(None);
         };
+
         let block = self.blocks.block(Height(record.receipt.height))?;
         let batch = block.and_then(|block| block.header.batches.get(usize::from(record.batch)).copied());
         if last.digest != batch {
             let payload = batch.map_or(Ok(None), |batch| self.blocks.batch(&batch))?.map(|batch| batch.payload);
             *last = LastBatch { digest: batch, payload };
         }
+
         let start = record.offset as usize;
         let range = start..start.saturating_add(usize::from(record.length));
         let encoded =
@@ -276,47 +293,60 @@ impl Gateway {
     pub(super) async fn checkpoint(&self, height: Option<u64>) -> Result<Checkpoint, QueryError> {
         let executed = self.read(|gateway| Ok(gateway.ledger.totals()?.height)).await?;
         let height = height.unwrap_or(executed - executed % checkpoint_of(1));
+
         let deadline = Instant::now() + BEHIND_MAX;
         loop {
             let found = self.read(move |gateway| Ok((gateway.ledger.checkpoint(height)?, gateway.ledger.oldest()?)));
-            return match found.await? {
-                (Some(checkpoint), _) => Ok(checkpoint),
-                (None, _) if height > executed => Err(QueryError::Future { needed: height, executed }),
-                (None, oldest) if height < oldest => Err(QueryError::Pruned { oldest }),
-                (None, _) if !height.is_multiple_of(checkpoint_of(1)) => {
-                    Err(QueryError::NotFound("only heights divisible by 16 are checkpoints"))
-                }
-                (None, _) if Instant::now() >= deadline => {
-                    Err(QueryError::Future { needed: height, executed: height.saturating_sub(1) })
-                }
-                (None, _) => {
-                    tokio::time::sleep(SEAL_POLL_INTERVAL).await;
-                    continue;
-                }
-            };
+            let (checkpoint, oldest) = found.await?;
+            if let Some(checkpoint) = checkpoint {
+                return Ok(checkpoint);
+            }
+
+            if height > executed {
+                return Err(QueryError::Future { needed: height, executed });
+            }
+            if height < oldest {
+                return Err(QueryError::Pruned { oldest });
+            }
+            if !height.is_multiple_of(checkpoint_of(1)) {
+                return Err(QueryError::NotFound("only heights divisible by 16 are checkpoints"));
+            }
+
+            // The checkpoint is executed, but not sealed yet.
+            if Instant::now() >= deadline {
+                return Err(QueryError::Future { needed: height, executed: height.saturating_sub(1) });
+            }
+            tokio::time::sleep(SEAL_POLL_INTERVAL).await;
         }
     }
 
     /// Proves that a transaction was executed.
     pub(super) async fn proof(&self, id: TransactionId) -> Result<InclusionProof, QueryError> {
         let current = self.ensure_current().await;
-        let found = self.read(move |gateway| {
-            let Some(record) = gateway.ledger.transaction(&id)? else { return Ok(None) };
-            let height = record.receipt.height;
-            // If this were read last, a checkpoint that is executed in between would make the proof seem pruned.
-            let executed = gateway.ledger.totals()?.height;
-            let ids = gateway.ordered_transactions(height)?;
-            let proof = ids.map_or(Ok(None), |ids| gateway.ledger.proof(&id, &ids))?;
-            Ok(Some((proof, height, executed, gateway.ledger.oldest()?)))
-        });
-        match found.await? {
-            None => current.and(self.no_receipt().await),
-            Some((Some(proof), ..)) => Ok(proof),
-            Some((None, height, executed, _)) if checkpoint_of(height) > executed => {
+        let Some(lookup) = self.read(move |gateway| gateway.find_proof(id)).await? else {
+            return current.and(self.no_receipt().await);
+        };
+
+        let ProofLookup { proof, height, executed, oldest } = lookup;
+        match proof {
+            Some(proof) => Ok(proof),
+            None if checkpoint_of(height) > executed => {
                 Err(QueryError::Future { needed: checkpoint_of(height), executed })
             }
-            Some((None, _, _, oldest)) => Err(QueryError::Pruned { oldest }),
+            None => Err(QueryError::Pruned { oldest }),
         }
+    }
+
+    /// Returns `None` if the transaction has no receipt.
+    fn find_proof(&self, id: TransactionId) -> Result<Option<ProofLookup>, StorageError> {
+        let Some(record) = self.ledger.transaction(&id)? else { return Ok(None) };
+        let height = record.receipt.height;
+
+        // If this were read last, a checkpoint that is executed in between would make the proof seem pruned.
+        let executed = self.ledger.totals()?.height;
+        let ids = self.ordered_transactions(height)?;
+        let proof = ids.map_or(Ok(None), |ids| self.ledger.proof(&id, &ids))?;
+        Ok(Some(ProofLookup { proof, height, executed, oldest: self.ledger.oldest()? }))
     }
 
     /// Ids of all transactions a block orders; `None` if a body was pruned.
@@ -338,10 +368,12 @@ impl Gateway {
             let (Height(last), _) = gateway.readable_tip()?;
             let first = from.unwrap_or_else(|| last.saturating_sub(limit.saturating_sub(1)));
             let end = first.saturating_add(limit).min(last.saturating_add(1));
+
             let oldest = gateway.ledger.oldest()?;
             if first < oldest && from.is_some() {
                 return Ok(Err(QueryError::Pruned { oldest }));
             }
+
             let first = first.max(oldest);
             (first..end).map_while(|height| gateway.find_block(height).transpose()).collect::<Result<_, _>>().map(Ok)
         })
@@ -350,18 +382,16 @@ impl Gateway {
 
     /// The last finalized block whose effects are readable. Clients never see a height that they cannot query.
     fn readable_tip(&self) -> Result<(Height, Digest), StorageError> {
-        let (finalized, executed) = (self.blocks.finalized(), Height(self.ledger.totals()?.height));
+        let finalized = self.blocks.finalized();
+        let executed = Height(self.ledger.totals()?.height);
         let summary = if executed < finalized.0 { self.ledger.block_summary(executed.0)? } else { None };
         Ok(summary.map_or(finalized, |summary| (executed, summary.hash)))
     }
 
     fn find_block(&self, height: u64) -> Result<Option<FinalizedBlock>, StorageError> {
-        let (Some(block), Some(transactions)) =
-            (self.blocks.block(Height(height))?, self.ledger.block_transactions(height)?)
-        else {
-            return Ok(None);
-        };
-        Ok(Some(FinalizedBlock { block, transactions }))
+        let block = self.blocks.block(Height(height))?;
+        let transactions = self.ledger.block_transactions(height)?;
+        Ok(block.zip(transactions).map(|(block, transactions)| FinalizedBlock { block, transactions }))
     }
 
     /// The finalized block at a height.

@@ -47,23 +47,31 @@ impl Gateway {
         call: impl Fn(Channel) -> F,
         recency: impl Fn(&T) -> Recency,
     ) -> Result<T, QueryError> {
-        let (channel, started) = (self.history.as_ref().ok_or(QueryError::NoHistory)?, Instant::now());
+        let channel = self.history.as_ref().ok_or(QueryError::NoHistory)?;
+        let started = Instant::now();
         let deadline = minimum.map_or(started + READ_MODEL_TIMEOUT, |minimum| minimum.deadline);
         loop {
             let attempt = async {
-                let _turn = self.history_turns.take(fairness::client()).await?;
+                let _permit = self.history_limits.take(fairness::client()).await?;
                 call(channel.clone()).await.map_err(|status| failure(&status))
             };
             let page = tokio::time::timeout_at(deadline + LAST_REQUEST_TIME, attempt).await;
             let page = page.map_err(|_| QueryError::HistoryAway)??.into_inner();
-            let (Recency { written, preferred }, now) = (recency(&page), Instant::now());
-            match minimum.filter(|minimum| written < minimum.height) {
-                None if preferred <= Some(written) || now >= deadline.min(started + CATCH_UP_MAX) => return Ok(page),
-                Some(minimum) if now >= deadline => {
+
+            let Recency { written, preferred } = recency(&page);
+            let now = Instant::now();
+            if let Some(minimum) = minimum.filter(|minimum| written < minimum.height) {
+                if now >= deadline {
                     return Err(QueryError::HistoryBehind { written, minimum: minimum.height });
                 }
-                _ => tokio::time::sleep(POLL_INTERVAL).await,
+            } else {
+                let is_recent = preferred.is_none_or(|preferred| preferred <= written);
+                let has_waited_enough = now >= deadline.min(started + CATCH_UP_MAX);
+                if is_recent || has_waited_enough {
+                    return Ok(page);
+                }
             }
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }

@@ -68,14 +68,15 @@ pub async fn serve_http(
         // An error means that the sender was dropped, which also means shutdown.
         let _ = stopped.wait_for(|&stopped| stopped).await;
     });
-    let cut = async move {
+
+    let grace_period = async move {
         shutdown.await;
         stop.send_replace(true);
         tokio::time::sleep(SHUTDOWN_GRACE).await;
     };
     tokio::select! {
         result = server => Ok(result?),
-        () = cut => Ok(()),
+        () = grace_period => Ok(()),
     }
 }
 
@@ -117,10 +118,12 @@ pub fn router(gateway: Gateway) -> Router {
         .routes(routes!(http::chain))
         .routes(routes!(http_events::events))
         .split_for_parts();
+
     parameters::describe_min_height(&mut document);
     let described = Described::in_document(&document);
     // The router is cloned for every request, so share the document.
     let document = Arc::new(document);
+
     router
         .route("/v1/openapi.json", get(async move || Json(utoipa::openapi::OpenApi::clone(&document))))
         .route("/", get(index))

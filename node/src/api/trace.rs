@@ -9,6 +9,9 @@ use crate::monitoring::TraceParent;
 /// Name of the header, in HTTP and in gRPC metadata.
 pub(super) const TRACEPARENT: &str = "traceparent";
 
+const FORBIDDEN_VERSION: u8 = 0xff;
+const SAMPLED_FLAG: u8 = 1;
+
 impl Gateway {
     /// Returns the trace ID of a `traceparent` value, or all zeros if the header is missing or malformed. If the header
     /// requests sampling, registers `transactions` transactions for tracing.
@@ -28,8 +31,10 @@ fn parse(header: &[u8]) -> Option<TraceParent> {
     let trace = decode_hex::<16>(fields.next()?)?;
     let span = decode_hex::<8>(fields.next()?).filter(|span| *span != [0; 8])?;
     let [flags] = decode_hex::<1>(fields.next()?)?;
-    let is_whole = version != 0xff && (version > 0 || fields.next().is_none());
-    is_whole.then_some(TraceParent { trace: TraceId(trace), span, is_sampled: flags & 1 == 1 })
+
+    let has_valid_length = version > 0 || fields.next().is_none();
+    let is_valid = version != FORBIDDEN_VERSION && has_valid_length;
+    is_valid.then_some(TraceParent { trace: TraceId(trace), span, is_sampled: flags & SAMPLED_FLAG != 0 })
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use tonic::{Request, Response, Status};
 use super::ASSETS_MAX;
 use crate::api::grpc::{LedgerService, fixed, wanted};
 
-fn message((id, Asset { issuer, definition, supply, paused }): (AssetId, Asset)) -> v1::Asset {
+fn message(id: AssetId, Asset { issuer, definition, supply, paused }: Asset) -> v1::Asset {
     v1::Asset {
         asset: id.0,
         issuer: issuer.0.to_vec(),
@@ -26,7 +26,7 @@ impl Assets for LedgerService {
         let wanted = wanted(request.get_ref().height, request.metadata());
         self.query("GetAsset", request, async |v1::GetAssetRequest { asset, .. }| {
             let (found, height) = self.gateway.asset(AssetId(asset), wanted).await?;
-            Ok(v1::GetAssetResponse { asset: Some(message((AssetId(asset), found))), height })
+            Ok(v1::GetAssetResponse { asset: Some(message(AssetId(asset), found)), height })
         })
         .await
     }
@@ -40,7 +40,10 @@ impl Assets for LedgerService {
                 return Err(Status::invalid_argument(format!("limit must be at most {ASSETS_MAX}")));
             }
             let (assets, height) = self.gateway.assets(after, if limit == 0 { ASSETS_MAX } else { limit }).await?;
-            Ok(v1::ListAssetsResponse { assets: assets.into_iter().map(message).collect(), height })
+            Ok(v1::ListAssetsResponse {
+                assets: assets.into_iter().map(|(id, asset)| message(id, asset)).collect(),
+                height,
+            })
         })
         .await
     }

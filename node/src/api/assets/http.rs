@@ -40,7 +40,7 @@ pub(crate) struct AssetBody {
 }
 
 impl AssetBody {
-    fn new((id, Asset { issuer, definition, supply, paused }): (AssetId, Asset), height: u64) -> Self {
+    fn new(id: AssetId, Asset { issuer, definition, supply, paused }: Asset, height: u64) -> Self {
         let DefinitionBody { code, decimals, cap, powers, roles } = definition_message(&definition).into();
         Self {
             asset: id.0,
@@ -75,7 +75,7 @@ pub(crate) async fn asset(
 ) -> Result<Json<AssetBody>, Problem> {
     let id = AssetId(path.map_err(invalid_path)?.0);
     let (asset, height) = gateway.asset(id, height(query)?).await?;
-    Ok(Json(AssetBody::new((id, asset), height)))
+    Ok(Json(AssetBody::new(id, asset, height)))
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -108,8 +108,10 @@ pub(crate) async fn assets(
     if !(1..=ASSETS_MAX).contains(&limit) {
         return Err(Problem::bad_request(format!("limit must be 1 to {ASSETS_MAX}")));
     }
+
     let (assets, height) = gateway.assets(query.after.unwrap_or_default(), limit).await?;
-    Ok(Json(AssetsBody { assets: assets.into_iter().map(|one| AssetBody::new(one, height)).collect(), height }))
+    let assets = assets.into_iter().map(|(id, asset)| AssetBody::new(id, asset, height)).collect();
+    Ok(Json(AssetsBody { assets, height }))
 }
 
 #[derive(Serialize, ToSchema)]

@@ -1,6 +1,6 @@
 //! `POST /v1/transactions/batch`: submits many transactions and waits for their outcomes.
 //!
-//! Only transactions that are neither pending nor finalized go to admission. A request uses at most one read turn.
+//! Only transactions that are neither pending nor finalized go to admission. A request uses at most one read permit.
 
 mod request;
 mod results;
@@ -47,6 +47,7 @@ pub(super) async fn submit_batch(
     let results = respond(&gateway, request).await;
     gateway.metrics.count("http", "SubmitBatch", results.as_ref().map_or_else(Problem::reason, |_| "Ok"));
     let results = results?;
+
     for run in results.chunk_by(|one, next| one.status == next.status) {
         gateway.metrics.batch_results.with_label_values(&[run[0].status]).inc_by(run.len() as u64);
     }
@@ -58,6 +59,7 @@ async fn respond(gateway: &Gateway, request: Request) -> Result<Vec<BatchResult>
     let (head, body) = request.into_parts();
     let Query(BatchQuery { wait_milliseconds }) =
         Query::try_from_uri(&head.uri).map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
+
     // The body keeps its share of bytes until the response. That also bounds a gateway's copies for retries.
     let mut body = body.into_data_stream();
     let transactions = request::read(&head.headers, &mut body).await?;
@@ -85,6 +87,7 @@ impl Gateway {
     async fn track(&self, ids: &[TransactionId], encoded: &[Bytes], trace: TraceId) -> Result<Tracker, QueryError> {
         let mut tracker = Tracker::new(self.client_pool());
         tracker.join(ids);
+
         let all = ids.iter().copied().zip(encoded.iter().cloned());
         let rest: Vec<_> = all.filter(|(id, _)| tracker.outcome(id).is_none()).collect();
         if !rest.is_empty() {
@@ -99,11 +102,17 @@ impl Gateway {
 
     /// The receipts of the transactions whose nonces are used. New transactions cost no receipt lookup.
     fn receipts(&self, transactions: &[(TransactionId, Bytes)]) -> Result<Vec<Receipt>, StorageError> {
-        let decoded = transactions.iter().filter_map(|(id, bytes)| {
-            AnyTransaction::decode_any(bytes).ok().map(|decoded| (decoded.sender, (*id, decoded.terms.nonce)))
-        });
-        let (senders, nonces): (Vec<_>, Vec<_>) = decoded.unzip();
-        let pairs = nonces.into_iter().zip(self.ledger.accounts(&senders)?);
+        let mut senders = Vec::new();
+        let mut nonces = Vec::new();
+        for (id, bytes) in transactions {
+            if let Ok(decoded) = AnyTransaction::decode_any(bytes) {
+                senders.push(decoded.sender);
+                nonces.push((*id, decoded.terms.nonce));
+            }
+        }
+
+        let accounts = self.ledger.accounts(&senders)?;
+        let pairs = nonces.into_iter().zip(accounts);
         let used: Vec<_> = pairs.filter_map(|((id, nonce), account)| (nonce < account.nonce).then_some(id)).collect();
         Ok(self.ledger.transactions(&used)?.into_iter().flatten().map(|record| record.receipt).collect())
     }

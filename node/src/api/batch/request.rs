@@ -39,6 +39,7 @@ pub(super) async fn read(headers: &HeaderMap, body: &mut BodyDataStream) -> Resu
     if declared.is_some_and(|bytes| bytes > BATCH_MAX_BYTES as u64) {
         return Err(too_large());
     }
+
     let mut bytes = Vec::new();
     while let Some(chunk) = body.next().await {
         let chunk = chunk.map_err(|error| body_problem(&error))?;
@@ -47,6 +48,7 @@ pub(super) async fn read(headers: &HeaderMap, body: &mut BodyDataStream) -> Resu
         }
         bytes.extend_from_slice(&chunk);
     }
+
     let encoding = headers.get(header::CONTENT_ENCODING).map_or(&b""[..], HeaderValue::as_bytes);
     parse(&bytes).map_err(|problem| problem.with_hint(encoding_hint(encoding, &bytes).as_deref()))
 }
@@ -59,11 +61,13 @@ fn parse(body: &[u8]) -> Result<Vec<Bytes>, Problem> {
     if transactions.len() > REQUEST_TRANSACTIONS_MAX {
         return Err(too_large());
     }
-    let decode = |(index, text): (usize, &String)| {
-        let decoded = hex::decode(hexadecimal::digits(text)).map(Bytes::from);
-        decoded.map_err(|error| Problem::bad_request(format!("transactions[{index}] is not hex: {error}")))
-    };
-    transactions.iter().enumerate().map(decode).collect()
+
+    transactions.iter().enumerate().map(|(index, text)| decode_hex(index, text)).collect()
+}
+
+fn decode_hex(index: usize, text: &str) -> Result<Bytes, Problem> {
+    let decoded = hex::decode(hexadecimal::digits(text)).map(Bytes::from);
+    decoded.map_err(|error| Problem::bad_request(format!("transactions[{index}] is not hex: {error}")))
 }
 
 fn too_large() -> Problem {

@@ -35,7 +35,9 @@ pub(super) async fn page(
         let address = address?.parse::<Address>()?;
         let wrong = |_| PageError(StatusCode::BAD_REQUEST, "before must be a position, HEIGHT:INDEX".to_owned());
         let before = cursors.before.map(|before| before.parse()).transpose().map_err(wrong)?;
-        let (minimum, account) = (minimum.map(|Extension(minimum)| minimum), address.0.to_vec());
+        let minimum = minimum.map(|Extension(minimum)| minimum);
+
+        let account = address.0.to_vec();
         let held = v1::ListHoldingsRequest { account: account.clone(), after: cursors.holdings, limit: ROWS };
         let changed = v1::ListChangesRequest { account, after: cursors.changes, limit: ROWS, ..Default::default() };
         let (held, past, changed) = tokio::join!(
@@ -44,6 +46,7 @@ pub(super) async fn page(
             gateway.changes(changed, minimum)
         );
         let summary = summary(&gateway, address).await?;
+
         let statement = |asset: u32, text: &str| {
             html! { @if past.is_ok() { a href={ "/explorer/accounts/" (address) "/statements/" (asset) } { (text) } } }
         };
@@ -111,9 +114,11 @@ fn history(page: &v1::ListTransactionsResponse) -> Markup {
 fn history_rows(one: &v1::AccountTransaction) -> Vec<[Markup; 7]> {
     let row = |kind: &str, from: &[u8], to: &[u8], amount| {
         let kind = html! { (kind) @if !one.failure.is_empty() { br; (markup::outcome(Some(&one.failure))) } };
-        let (time, id) = (markup::time(one.time_milliseconds), markup::transaction_link(&one.transaction_id));
+        let time = markup::time(one.time_milliseconds);
+        let id = markup::transaction_link(&one.transaction_id);
         [time, id, kind, account(from), account(to), amount, markup::memo(&one.memo)]
     };
+
     if one.payments.is_empty() {
         return vec![row(
             &one.kind,
@@ -122,6 +127,7 @@ fn history_rows(one: &v1::AccountTransaction) -> Vec<[Markup; 7]> {
             html! { @if let Some(amount) = one.amount { (amount) } },
         )];
     }
+
     let payment_row = |payment: &v1::AccountPayment| {
         let unit = payment.unit.as_ref();
         let asset = asset_link(AssetId(unit.map_or(0, |unit| unit.asset)));

@@ -59,6 +59,7 @@ pub(super) async fn asset(
             Some(holder) => Some((holder, gateway.holding(id, holder, Some(height)).await?.0)),
             None => None,
         };
+
         let held = v1::ListHoldersRequest { asset: id.0, after: selection.holders, limit: ROWS };
         let changed =
             v1::ListChangesRequest { asset: Some(id.0), after: selection.changes, limit: ROWS, ..Default::default() };

@@ -9,6 +9,9 @@ use crate::api::queries::QueryError;
 /// Number of digits shown of an abbreviated ID.
 pub(super) const SHORT: usize = 12;
 
+/// Length of the checksum that ends a Bech32m address.
+const CHECKSUM_CHARACTERS: usize = 6;
+
 /// Rows in one page of a list.
 pub(super) const ROWS: u32 = 50;
 
@@ -16,7 +19,8 @@ pub(super) const ROWS: u32 = 50;
 pub(super) fn account(bytes: &[u8]) -> Markup {
     let Ok(address) = bytes.try_into().map(Address) else { return html! {} };
     let text = address.to_bech32m();
-    let (start, checksum) = (&text[..SHORT], &text[text.len() - 6..]);
+    let start = &text[..SHORT];
+    let checksum = &text[text.len() - CHECKSUM_CHARACTERS..];
     html! { a href={ "/explorer/accounts/" (address) } title=(text) { code { (start) "…" (checksum) } } }
 }
 

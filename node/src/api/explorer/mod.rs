@@ -149,6 +149,7 @@ impl Gateway {
             Ok(content) => (StatusCode::OK, content),
             Err(PageError(status, why)) => (status, pages::missing(&why)),
         };
+
         self.metrics.count("explorer", title, status.as_str());
         Page(status, pages::frame(title, head.as_ref(), &outcome))
     }
@@ -239,7 +240,9 @@ impl Gateway {
         let (epoch, view) = block.map_or((Epoch(0), 0), |block| (block.header.epoch, block.view));
         let set = self.ledger.validator_set(Some(epoch.0))?;
         let certificate = self.blocks.finalized_headers(height.max(Height(1)))?.map(|headers| headers.finalization);
-        let voters = set.into_iter().flat_map(|set| set.members).zip(0..).map(|(member, index)| {
+
+        let mut voters = Vec::new();
+        for (member, index) in set.into_iter().flat_map(|set| set.members).zip(0..) {
             let turns = match self.ledger.validator(&member.owner, None)? {
                 AtHeight::Found(owner, _) => owner.turns,
                 _ => Turns::default(),
@@ -247,9 +250,9 @@ impl Gateway {
             let signed = certificate
                 .as_ref()
                 .map(|certificate| certificate.signatures.iter().any(|(signer, _)| *signer == ValidatorIndex(index)));
-            Ok(Voter { member, turns, signed })
-        });
-        Ok((epoch, view, voters.collect::<Result<_, StorageError>>()?))
+            voters.push(Voter { member, turns, signed });
+        }
+        Ok((epoch, view, voters))
     }
 }
 
@@ -272,6 +275,7 @@ async fn search(State(gateway): State<Gateway>, Query(Searched { q }): Query<Sea
     if let Ok(height) = q.replace([',', '\u{a0}', ' '], "").parse::<u64>() {
         return Redirect::to(&format!("/explorer/blocks/{height}")).into_response();
     }
+
     let error = match hexadecimal::parse(&q) {
         Some(bytes) => match gateway.read(move |gateway| gateway.page_of(bytes)).await {
             Ok(Some(page)) => return Redirect::to(&format!("/explorer/{page}")).into_response(),
@@ -301,6 +305,7 @@ impl Gateway {
         if let Some(height) = self.blocks.height_of(Digest(bytes))? {
             return Ok(Some(format!("blocks/{height}")));
         }
+
         let address = Address(bytes);
         let is_used = matches!(self.ledger.account(&address, None)?, AtHeight::Found(account, _) if account != Account::default());
         let is_owner =

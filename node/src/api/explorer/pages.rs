@@ -56,13 +56,18 @@ pub(super) fn missing(why: &str) -> Markup {
 
 /// How long ago something happened, by this node's clock.
 fn age(milliseconds: u64) -> String {
+    const MINUTE: u64 = 60;
+    const HOUR: u64 = 60 * MINUTE;
+    const DAY: u64 = 24 * HOUR;
+    const TWO_DAYS: u64 = 2 * DAY;
+
     let then = UNIX_EPOCH + Duration::from_millis(milliseconds);
     let seconds = SystemTime::now().duration_since(then).unwrap_or_default().as_secs();
     match seconds {
-        0..60 => format!("{seconds} s ago"),
-        60..3_600 => format!("{} min ago", seconds / 60),
-        3_600..172_800 => format!("{} h ago", seconds / 3_600),
-        _ => format!("{} days ago", seconds / 86_400),
+        0..MINUTE => format!("{seconds} s ago"),
+        MINUTE..HOUR => format!("{} min ago", seconds / MINUTE),
+        HOUR..TWO_DAYS => format!("{} h ago", seconds / HOUR),
+        _ => format!("{} days ago", seconds / DAY),
     }
 }
 
@@ -129,7 +134,7 @@ pub(super) fn turns(turns: &Turns) -> Markup {
 
 pub(super) fn validators(epoch: Epoch, view: u64, voters: &[Voter]) -> Markup {
     let total: u128 = voters.iter().map(|voter| u128::from(voter.member.power)).sum();
-    let share = |power: u64| u128::from(power) * 1_000 / total.max(1);
+    let per_mille = |power: u64| u128::from(power) * 1_000 / total.max(1);
     html! {
         h1 { "Validators of epoch " (epoch) }
         p { "The last block became final in view " (view) "." }
@@ -141,7 +146,7 @@ pub(super) fn validators(epoch: Epoch, view: u64, voters: &[Voter]) -> Markup {
                         tr {
                             td { (member.name) }
                             td .number { (member.power) }
-                            td .number { (share(member.power) / 10) "." (share(member.power) % 10) " %" }
+                            td .number { (per_mille(member.power) / 10) "." (per_mille(member.power) % 10) " %" }
                             td { (turns(led)) }
                             td {
                                 @match signed {

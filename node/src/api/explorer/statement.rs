@@ -58,6 +58,18 @@ pub(super) async fn page(
     gateway.page("Statement", content).await
 }
 
+fn movement_row(unit: Option<&v1::AssetUnit>, movement: &v1::StatementMovement) -> [Markup; 7] {
+    [
+        markup::time(movement.time_milliseconds),
+        html! { (movement.kind) },
+        markup::account(&movement.counterparty),
+        markup::memo(&movement.memo),
+        html! { @if movement.amount < 0 { "-" } @else { "+" } (amount(unit, movement.amount.unsigned_abs())) },
+        html! { (amount(unit, movement.balance)) },
+        markup::transaction_link(&movement.transaction_id),
+    ]
+}
+
 fn render(
     address: Address,
     id: AssetId,
@@ -66,18 +78,8 @@ fn render(
 ) -> Markup {
     let unit = statement.unit.as_ref().filter(|_| id != AssetId::COIN);
     let balance = |units: Option<u64>| units.map_or_else(|| "unknown".to_owned(), |units| amount(unit, units));
-    let row = |movement: &v1::StatementMovement| {
-        [
-            markup::time(movement.time_milliseconds),
-            html! { (movement.kind) },
-            markup::account(&movement.counterparty),
-            markup::memo(&movement.memo),
-            html! { @if movement.amount < 0 { "-" } @else { "+" } (amount(unit, movement.amount.unsigned_abs())) },
-            html! { (amount(unit, movement.balance)) },
-            markup::transaction_link(&movement.transaction_id),
-        ]
-    };
     let columns = ["Time", "Kind", "Counterparty", "Reference", "Amount", "Balance", "Transaction"];
+
     html! {
         h1 { "Statement" }
         form .period {
@@ -99,7 +101,7 @@ fn render(
             dt { "Closing balance" } dd { (balance(statement.closing_balance)) }
         }
         h2 { "Movements, newest first" }
-        (markup::table(columns, statement.movements.iter().map(row)))
+        (markup::table(columns, statement.movements.iter().map(|movement| movement_row(unit, movement))))
         (markup::more(&format!("from={from}&to={to}&after"), &statement.next))
     }
 }

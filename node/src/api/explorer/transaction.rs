@@ -111,12 +111,12 @@ fn render(value: &Value, assets: &KnownAssets) -> Option<Markup> {
 /// One page of a block's transactions, with a row for each action.
 pub(super) fn list(gateway: &Gateway, height: u64, from: u32) -> Result<Markup, StorageError> {
     let events = gateway.events.submitted(height, from..from.saturating_add(TRANSACTIONS_PER_PAGE));
-    let (mut rows, mut batch) = (Vec::new(), LastBatch::default());
+    let mut rows = Vec::new();
+    let mut batch = LastBatch::default();
     for event in events.map_err(|error| StorageError::Failed(error.to_string()))? {
-        let (Some(of), EventData::TransactionSubmitted { sender, request, .. }) = (event.transaction, event.data)
-        else {
-            continue;
-        };
+        let Some(of) = event.transaction else { continue };
+        let EventData::TransactionSubmitted { sender, request, .. } = event.data else { continue };
+
         let found = gateway.find_transaction_after(of.id, &mut batch)?;
         // Before protocol version 3, the same bytes may have been executed again at a later height.
         let outcome = html! {
@@ -124,6 +124,7 @@ pub(super) fn list(gateway: &Gateway, height: u64, from: u32) -> Result<Markup, 
                 (markup::outcome(found.receipt.failure.map(Failure::reason)))
             } @else { span .quiet { "unknown here" } }
         };
+
         let decoded = found.as_ref().and_then(|found| AnyTransaction::decode_any(found.encoded.as_deref()?).ok());
         let action = decoded.map(|decoded| decoded.action);
         let assets = known_assets(gateway, action.iter().flat_map(assets_of).collect())?;
@@ -133,6 +134,7 @@ pub(super) fn list(gateway: &Gateway, height: u64, from: u32) -> Result<Markup, 
             }
             other => vec![(request.kind, sender, other.iter().flat_map(content_fields).collect())],
         };
+
         rows.extend(described.into_iter().map(|(kind, party, fields)| {
             let [party, to, amount] = summary(party, &fields, &assets);
             let id = markup::transaction_link(&of.id.0);
@@ -143,7 +145,8 @@ pub(super) fn list(gateway: &Gateway, height: u64, from: u32) -> Result<Markup, 
 }
 
 fn summary(party: Address, fields: &[Field], assets: &KnownAssets) -> [Markup; 3] {
-    let (mut to, mut amount) = (html! {}, html! {});
+    let mut to = html! {};
+    let mut amount = html! {};
     for field in fields {
         match *field {
             ("recipient", Value::Account(address)) => to = account(&address.0),

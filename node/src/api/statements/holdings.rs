@@ -21,12 +21,15 @@ impl Gateway {
         minimum: Option<MinHeight>,
     ) -> Result<v1::ListHoldingsResponse, QueryError> {
         let invalid = |cause: &str| QueryError::Invalid(cause.to_owned());
-        let (holder, limit) = (address(&request.account)?, page_size(request.limit).map_err(invalid)? as usize);
+        let holder = address(&request.account)?;
+        let limit = page_size(request.limit).map_err(invalid)? as usize;
         let after: u32 =
             if request.after.is_empty() { 0 } else { request.after.parse().map_err(|_| invalid(INVALID_CURSOR))? };
+
         let last = after.saturating_add(PROBES_MAX);
         let (unprobed, node_height) = self.assets(last, 1).await?;
-        if !unprobed.is_empty() {
+        let has_unprobed = !unprobed.is_empty();
+        if has_unprobed {
             let request = &request;
             let call = |channel| async move { StatementsClient::new(channel).list_holdings(request.clone()).await };
             let page = self
@@ -37,10 +40,12 @@ impl Gateway {
                 return Ok(page);
             }
         }
+
         let ids = (after..=last).skip(1).map(AssetId);
         let (found, height) =
             self.read_state(Some(node_height), move |ledger| ledger.holdings(holder, ids, node_height)).await?;
-        let next = found.get(limit).map(|(id, ..)| id.0 - 1).or((!unprobed.is_empty()).then_some(last));
+
+        let next = found.get(limit).map(|(id, ..)| id.0 - 1).or(has_unprobed.then_some(last));
         let holdings = found.iter().take(limit).map(|(id, asset, holding)| v1::AccountHolding {
             unit: Some(unit(*id, asset)),
             balance: holding.balance,

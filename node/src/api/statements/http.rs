@@ -28,10 +28,16 @@ pub(crate) struct PageQuery {
     limit: Option<NonZeroU32>,
 }
 
-/// Returns the cursor and the limit.
-fn page(query: Result<Query<PageQuery>, QueryRejection>) -> Result<(String, u32), Problem> {
+/// The requested page of a list.
+struct Page {
+    after: String,
+    /// 0 selects the default.
+    limit: u32,
+}
+
+fn page(query: Result<Query<PageQuery>, QueryRejection>) -> Result<Page, Problem> {
     let Query(query) = query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
-    Ok((query.after, query.limit.map_or(0, NonZeroU32::get)))
+    Ok(Page { after: query.after, limit: query.limit.map_or(0, NonZeroU32::get) })
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -77,6 +83,7 @@ pub(crate) async fn statement(
     let Path((address, asset)) = path.map_err(invalid_path)?;
     let address = path_address(Ok(Path(address)))?;
     let Query(query) = query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
+
     let request = v1::GetStatementRequest {
         account: address.0.to_vec(),
         asset,
@@ -108,7 +115,8 @@ pub(crate) async fn holdings(
     query: Result<Query<PageQuery>, QueryRejection>,
     minimum: Option<Extension<MinHeight>>,
 ) -> Result<Json<HoldingsBody>, Problem> {
-    let (address, (after, limit)) = (path_address(path)?, page(query)?);
+    let address = path_address(path)?;
+    let Page { after, limit } = page(query)?;
     let request = v1::ListHoldingsRequest { account: address.0.to_vec(), after, limit };
     Ok(Json(HoldingsBody::new(address, gateway.holdings(request, minimum.as_deref().copied()).await?)))
 }
@@ -130,7 +138,8 @@ pub(crate) async fn holders(
     query: Result<Query<PageQuery>, QueryRejection>,
     minimum: Option<Extension<MinHeight>>,
 ) -> Result<Json<HoldersBody>, Problem> {
-    let (Path(asset), (after, limit)) = (path.map_err(invalid_path)?, page(query)?);
+    let Path(asset) = path.map_err(invalid_path)?;
+    let Page { after, limit } = page(query)?;
     let request = v1::ListHoldersRequest { asset, after, limit };
     Ok(Json(gateway.holders(request, minimum.as_deref().copied()).await?.into()))
 }
@@ -151,7 +160,8 @@ pub(crate) async fn account_changes(
     query: Result<Query<PageQuery>, QueryRejection>,
     minimum: Option<Extension<MinHeight>>,
 ) -> Result<Json<ChangesBody>, Problem> {
-    let (address, (after, limit)) = (path_address(path)?, page(query)?);
+    let address = path_address(path)?;
+    let Page { after, limit } = page(query)?;
     let request = v1::ListChangesRequest { account: address.0.to_vec(), after, limit, ..Default::default() };
     Ok(Json(gateway.changes(request, minimum.as_deref().copied()).await?.into()))
 }
@@ -172,7 +182,8 @@ pub(crate) async fn asset_changes(
     query: Result<Query<PageQuery>, QueryRejection>,
     minimum: Option<Extension<MinHeight>>,
 ) -> Result<Json<ChangesBody>, Problem> {
-    let (Path(asset), (after, limit)) = (path.map_err(invalid_path)?, page(query)?);
+    let Path(asset) = path.map_err(invalid_path)?;
+    let Page { after, limit } = page(query)?;
     let request = v1::ListChangesRequest { asset: Some(asset), after, limit, ..Default::default() };
     Ok(Json(gateway.changes(request, minimum.as_deref().copied()).await?.into()))
 }

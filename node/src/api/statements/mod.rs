@@ -50,6 +50,7 @@ impl Gateway {
         address(&request.account)?;
         let (unit, node_height) =
             self.unit_and_height(Some(request.asset).filter(|asset| *asset != AssetId::COIN.0)).await?;
+
         let request = &v1::GetStatementRequest { node_height, ..request };
         let call = |channel| async move { StatementsClient::new(channel).get_statement(request.clone()).await };
         let recency = |page: &v1::GetStatementResponse| Recency {
@@ -65,9 +66,12 @@ impl Gateway {
         minimum: Option<MinHeight>,
     ) -> Result<v1::ListHoldersResponse, QueryError> {
         let (unit, node_height) = self.unit_and_height(Some(request.asset)).await?;
+
         // Later pages keep the height of the first.
         let minimum = minimum.filter(|_| request.after.is_empty());
-        let (request, preferred) = (&request, request.after.is_empty().then_some(node_height));
+        let preferred = request.after.is_empty().then_some(node_height);
+
+        let request = &request;
         let call = |channel| async move { StatementsClient::new(channel).list_holders(request.clone()).await };
         let page = self.forward(minimum, call, |page| Recency { written: page.height, preferred }).await?;
         Ok(v1::ListHoldersResponse { unit: Some(unit), ..page })
@@ -83,6 +87,7 @@ impl Gateway {
         }
         let (_, node_height) = self.unit_and_height(request.asset).await?;
         let preferred = request.after.is_empty().then_some(node_height);
+
         let request = &v1::ListChangesRequest { node_height, ..request };
         let call = |channel| async move { StatementsClient::new(channel).list_changes(request.clone()).await };
         self.forward(minimum, call, |page| Recency { written: page.height, preferred }).await

@@ -16,28 +16,29 @@ const READS_PER_USER_MAX: usize = 4;
 
 /// Maximum wait behind the client's own reads. It is shorter than the gateway's timeout for one attempt, so that the
 /// gateway does not eject a node because one user is busy.
-const TURN_WAIT_MAX: Duration = Duration::from_millis(600);
+const PERMIT_WAIT_MAX: Duration = Duration::from_millis(600);
 
 /// The queues of the clients that are reading. Cheap to clone.
 #[derive(Clone, Default)]
-pub(super) struct ReadTurns(Arc<Mutex<HashMap<Client, Weak<Semaphore>>>>);
+pub(super) struct ReadLimits(Arc<Mutex<HashMap<Client, Weak<Semaphore>>>>);
 
 /// Permission for one read, returned on drop.
-pub(super) type ReadTurn = Vec<OwnedSemaphorePermit>;
+pub(super) type ReadPermit = Vec<OwnedSemaphorePermit>;
 
-impl ReadTurns {
+impl ReadLimits {
     /// Waits until the client may start another read. Callers without a client are not limited.
-    pub(super) async fn take(&self, client: Option<Client>) -> Result<ReadTurn, QueryError> {
+    pub(super) async fn take(&self, client: Option<Client>) -> Result<ReadPermit, QueryError> {
         let user = client.and_then(Client::user).map(|user| (user, READS_PER_USER_MAX));
         let address = client.map(|client| (client.address(), READS_PER_ADDRESS_MAX));
-        let turn = async {
-            let mut turn = ReadTurn::new();
+
+        let acquire = async {
+            let mut permit = ReadPermit::new();
             for (client, reads_max) in [user, address].into_iter().flatten() {
-                turn.push(self.queue(client, reads_max).acquire_owned().await.ok()?);
+                permit.push(self.queue(client, reads_max).acquire_owned().await.ok()?);
             }
-            Some(turn)
+            Some(permit)
         };
-        tokio::time::timeout(TURN_WAIT_MAX, turn).await.ok().flatten().ok_or(QueryError::Busy)
+        tokio::time::timeout(PERMIT_WAIT_MAX, acquire).await.ok().flatten().ok_or(QueryError::Busy)
     }
 
     fn queue(&self, client: Client, reads_max: usize) -> Arc<Semaphore> {
@@ -45,12 +46,14 @@ impl ReadTurns {
         if let Some(queue) = queues.get(&client).and_then(Weak::upgrade) {
             return queue;
         }
+
         // Remove idle clients before the map grows, and leave room so that this is rare.
         if queues.len() == queues.capacity() {
             queues.retain(|_, queue| queue.strong_count() > 0);
             let active = queues.len();
             queues.reserve(active);
         }
+
         let queue = Arc::new(Semaphore::new(reads_max));
         queues.insert(client, Arc::downgrade(&queue));
         queue
@@ -66,15 +69,15 @@ mod tests {
 
     #[tokio::test]
     async fn a_busy_client_delays_only_its_own_reads() {
-        let turns = ReadTurns::default();
-        let take = |client| tokio::task::unconstrained(turns.take(Some(client))).now_or_never().map(Result::unwrap);
+        let limits = ReadLimits::default();
+        let take = |client| tokio::task::unconstrained(limits.take(Some(client))).now_or_never().map(Result::unwrap);
         let proxy = Client::at([10, 0, 0, 1].into());
         let greedy: Vec<_> = (0..20).filter_map(|_| take(proxy.with_user(b"greedy"))).collect();
         assert_eq!(greedy.len(), READS_PER_USER_MAX);
-        assert!(matches!(turns.take(Some(proxy.with_user(b"greedy"))).await, Err(QueryError::Busy)));
+        assert!(matches!(limits.take(Some(proxy.with_user(b"greedy"))).await, Err(QueryError::Busy)));
         let others: Vec<_> = (0..20).filter_map(|name| take(proxy.with_user(&[name]))).collect();
         assert_eq!(greedy.len() + others.len(), READS_PER_ADDRESS_MAX);
         assert!((0..1_000_u32).all(|address| take(Client::at(address.to_be_bytes().into())).is_some()));
-        assert!(turns.0.lock().unwrap().len() < 100, "idle clients are removed");
+        assert!(limits.0.lock().unwrap().len() < 100, "idle clients are removed");
     }
 }
