@@ -45,11 +45,22 @@ impl NodeDisk {
         record: Option<RecordFile>,
         summary: SharedSummary,
         metrics: ConsensusMetrics,
-        (snapshots, epoch_blocks): (SnapshotStore, u64),
+        snapshots: SnapshotStore,
+        epoch_blocks: u64,
     ) -> std::io::Result<Self> {
-        let (ledger, record) = (LedgerReader::new(blocks.database().clone()), record.map(Recorder::start).transpose()?);
-        let (unsynced, waiting) = (true, Vec::new());
-        Ok(Self { blocks, ledger, summary, record, metrics, snapshots, epoch_blocks, unsynced, waiting })
+        let ledger = LedgerReader::new(blocks.database().clone());
+        let record = record.map(Recorder::start).transpose()?;
+        Ok(Self {
+            blocks,
+            ledger,
+            summary,
+            record,
+            metrics,
+            snapshots,
+            epoch_blocks,
+            unsynced: true,
+            waiting: Vec::new(),
+        })
     }
 
     /// Writes the effects of the blocks since the last checkpoint, so that a stopped node's database is complete
@@ -63,7 +74,8 @@ impl NodeDisk {
     }
 
     fn put_batches(&self, writes: &mut Writes<'_>, batches: &[(Digest, Batch)]) -> Result<(), StorageError> {
-        if batches.iter().map(|(_, batch)| batch.payload.len()).sum::<usize>() >= SEGMENT_BYTES_MIN {
+        let total_bytes: usize = batches.iter().map(|(_, batch)| batch.payload.len()).sum();
+        if total_bytes >= SEGMENT_BYTES_MIN {
             return self.blocks.put_batches_in_segment(writes, batches);
         }
         batches.iter().try_for_each(|(digest, batch)| self.blocks.put_batch(writes, *digest, batch))
@@ -73,6 +85,7 @@ impl NodeDisk {
         if changes.is_empty() && !self.unsynced {
             return Ok(());
         }
+
         self.unsynced = !sync;
         self.waiting.extend(changes.iter().filter_map(|change| match change {
             Change::Batch(digest, batch) => Some((*digest, batch.clone())),
@@ -81,12 +94,14 @@ impl NodeDisk {
         if !sync && changes.iter().all(|change| matches!(change, Change::Batch(..))) {
             return Ok(());
         }
+
         // Other writes may wait for the threads that sort receipts and history.
         let database = self.blocks.database().clone();
         let mut writes = database.writes_deferring_effects();
         // Batches go first: one that is stored and ordered in the same write must not stay listed as unordered.
         self.put_batches(&mut writes, &self.waiting)?;
         self.waiting.clear();
+
         let mut last_finalized = None;
         for change in changes {
             match change {
@@ -103,6 +118,7 @@ impl NodeDisk {
                 Change::HighestVote(key, vote) => self.blocks.put_vote(&mut writes, key, &vote)?,
             }
         }
+
         if sync {
             self.metrics.syncs.inc();
             writes.commit_synced()?;
@@ -172,9 +188,11 @@ impl Disk for NodeDisk {
         // S4: the two syncs of a commit run concurrently. Both must succeed.
         let record = self.record.as_ref().ok_or_else(|| DiskError::Failed("a full node cannot sign".to_owned()))?;
         let gone = || DiskError::Failed("the thread that writes the signing record has exited".to_owned());
+
         self.metrics.record_syncs.inc();
         record.writes.send(signing).map_err(|_| gone())?;
         let written = self.write(changes, sync);
+
         let record = self.record.as_ref().ok_or_else(gone)?;
         let recorded = record.results.recv().map_err(|_| gone())?;
         written.map_err(disk_error)?;
@@ -251,7 +269,7 @@ mod tests {
         open_ledger(&database);
         let metrics = ConsensusMetrics::new(&Registry::new()).unwrap();
         let store = SnapshotStore::open(&folder.join("snapshots")).unwrap();
-        NodeDisk::new(blocks, None, SharedSummary::default(), metrics, (store, EPOCH_BLOCKS)).unwrap()
+        NodeDisk::new(blocks, None, SharedSummary::default(), metrics, store, EPOCH_BLOCKS).unwrap()
     }
 
     /// Commits a body. Two such bodies reach the minimum segment size.

@@ -63,11 +63,39 @@ pub(super) struct ExecutorSetup {
     pub(super) metrics: ConsensusMetrics,
 }
 
-/// Blocks to execute, and whether the node is a validator. Only a validator chooses a pace.
-type Job = (Vec<Executable>, bool);
+struct Job {
+    blocks: Vec<Executable>,
+    /// Only a validator chooses a pace.
+    is_validator: bool,
+}
 
-/// A block's changes. At a checkpoint, they come with the effects to write.
-type SealerJob = (Height, BlockChanges, Option<FrozenEffects>);
+struct SealerJob {
+    height: Height,
+    changes: BlockChanges,
+    /// The effects to write, if the block is a checkpoint.
+    effects: Option<FrozenEffects>,
+}
+
+fn start_sealer(setup: &ExecutorSetup, failure: Failure) -> std::io::Result<Stage<SealerJob>> {
+    let inputs = setup.inputs.clone();
+    let sealer = setup.store.ledger().sealer().clone();
+    let database = setup.store.database();
+    let seconds = setup.metrics.seal_seconds.clone();
+
+    Stage::start("sealer", failure, move |SealerJob { height, changes, effects }| {
+        let Some(effects) = effects else {
+            return sealer.add(changes, &mut database.writes()).map(drop).map_err(disk_error);
+        };
+
+        let _timer = seconds.start_timer();
+        let mut writes = database.writes_with(effects);
+        sealer.add(changes, &mut writes).and_then(|_| writes.commit_synced()).map_err(disk_error)?;
+
+        // The receiver is gone if the node is stopping.
+        let _ = inputs.send(Input::Sealed(height));
+        Ok(())
+    })
+}
 
 /// Handle to both threads. Dropping it waits for the queued blocks.
 pub(super) struct Executor {
@@ -79,30 +107,21 @@ pub(super) struct Executor {
 impl Executor {
     /// Starts the threads. Fails if a restart that follows the executed block contradicts the ledger.
     pub(super) fn start(setup: ExecutorSetup) -> Result<Self, ConsensusError> {
-        let inputs = setup.inputs.clone();
-        let failure = Failure::new(inputs.clone());
-        let (sealer, database) = (setup.store.ledger().sealer().clone(), setup.store.database());
-        let seconds = setup.metrics.seal_seconds.clone();
-        let sealer = Stage::start("sealer", failure.clone(), move |(height, changes, effects): SealerJob| {
-            let Some(effects) = effects else {
-                return sealer.add(changes, &mut database.writes()).map(drop).map_err(disk_error);
-            };
-            let (_timer, mut writes) = (seconds.start_timer(), database.writes_with(effects));
-            sealer.add(changes, &mut writes).and_then(|_| writes.commit_synced()).map_err(disk_error)?;
-            // The receiver is gone if the node is stopping.
-            let _ = inputs.send(Input::Sealed(height));
-            Ok(())
-        })?;
-        let (summary, pacer) = (SharedSummary::default(), Pacer::new(setup.store.ledger().parameters().epoch_blocks));
+        let failure = Failure::new(setup.inputs.clone());
+        let sealer = start_sealer(&setup, failure.clone())?;
+
+        let summary = SharedSummary::default();
+        let pacer = Pacer::new(setup.store.ledger().parameters().epoch_blocks);
         let mut worker = Worker { setup, sealer, pacer, summary: summary.clone() };
         worker.summarize().map_err(bizra_driver::Halt::Disk)?;
+
         let stage = Stage::start("executor", failure.clone(), move |job| worker.run(job))?;
         Ok(Self { stage, failure, summary })
     }
 
     /// Queues blocks. The driver limits their number.
     pub(super) fn execute(&self, blocks: Vec<Executable>, is_validator: bool) -> Result<(), DiskError> {
-        if blocks.is_empty() { self.failure.check() } else { self.stage.submit((blocks, is_validator)) }
+        if blocks.is_empty() { self.failure.check() } else { self.stage.submit(Job { blocks, is_validator }) }
     }
 
     /// Waits until the queued blocks are executed.
@@ -125,7 +144,7 @@ struct Worker {
 }
 
 impl Worker {
-    fn run(&mut self, (blocks, is_validator): Job) -> Result<(), DiskError> {
+    fn run(&mut self, Job { blocks, is_validator }: Job) -> Result<(), DiskError> {
         blocks.iter().try_for_each(|executable| self.execute(executable))?;
         let ledger = self.setup.store.ledger();
         if is_validator && self.pacer.is_due(ledger.executed()) {
@@ -136,11 +155,13 @@ impl Worker {
     }
 
     fn execute(&mut self, Executable { block, batches }: &Executable) -> Result<(), DiskError> {
-        let (height, database) = (block.height, self.setup.store.database());
+        let height = block.height;
+        let database = self.setup.store.database();
         let mut writes = database.writes_deferring_effects();
         let (outcome, changes) =
             self.setup.store.apply_unsealed(&mut writes, block, batches, &[]).map_err(disk_error)?;
         self.count_stored(batches);
+
         if writes.includes_deferred() {
             self.sealer.wait()?;
             self.setup.store.seal(changes, &mut writes).and_then(|()| writes.commit_synced()).map_err(disk_error)?;
@@ -151,10 +172,11 @@ impl Worker {
             self.respond(Input::Sealed(height));
             return Ok(());
         }
+
         writes.commit_unsynced().map_err(disk_error)?;
         self.publish(outcome)?;
         let effects = changes.is_checkpoint().then(|| database.freeze_effects());
-        self.sealer.submit((height, changes, effects))
+        self.sealer.submit(SealerJob { height, changes, effects })
     }
 
     /// Reports a block whose effects are readable to clients and the driver.
@@ -178,8 +200,11 @@ impl Worker {
             error => DiskError::Restart(error.to_string()),
         })?;
         let newer_power = ledger.power_signalling(self.setup.newer_version.0);
+
         let mut summary = self.summary.lock();
-        (summary.policy, summary.capacity, summary.newer_power) = (ledger.policy(), ledger.capacity(), newer_power);
+        summary.policy = ledger.policy();
+        summary.capacity = ledger.capacity();
+        summary.newer_power = newer_power;
         summary.restarted = restarted.or(summary.restarted.take());
         Ok(())
     }

@@ -44,10 +44,12 @@ impl ConsensusMetrics {
             registry.register(Box::new(histogram.clone()))?;
             Ok(histogram)
         };
+
         let help =
             "Bytes of the ordered batches, which every node stores, by the owner of the validator that sent them.";
         let stored_bytes = IntCounterVec::new(Opts::new("bizra_member_stored_bytes_total", help), &["owner"])?;
         registry.register(Box::new(stored_bytes.clone()))?;
+
         let snapshots = SnapshotMetrics {
             made_height: gauge("bizra_snapshot_made_height", "Height of the last snapshot that this node created.")?,
             failures: counter(
@@ -55,6 +57,7 @@ impl ConsensusMetrics {
                 "Snapshots that could not be created. Without its snapshot, a node cannot vote to end an epoch.",
             )?,
         };
+
         Ok(Self {
             finalized_height: gauge("bizra_consensus_finalized_height", "Height of the last finalized block.")?,
             view: gauge("bizra_consensus_view", "Current view.")?,

@@ -5,6 +5,7 @@
 //! ([`crate::state::BlockOutcome`], after they are applied) and the node's status.
 
 mod disk;
+mod event_loop;
 mod executor;
 mod keys;
 mod metrics;

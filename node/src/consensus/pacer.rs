@@ -47,14 +47,17 @@ impl Pacer {
     pub(super) fn choose(&mut self, Height(height): Height, pending: &BTreeSet<ChangeOwner>) -> Pace {
         self.due = Height((height + 1).next_multiple_of(SPAN_BLOCKS));
         self.full_at.retain(|_, full_at| *full_at > height);
+
         let mut pace = Pace::Normal;
         for owner in pending {
             let full_at = self.full_at.entry(*owner).or_insert(height);
-            if *full_at - height < self.budget_blocks * REFILL_BLOCKS {
+            let has_budget = *full_at - height < self.budget_blocks * REFILL_BLOCKS;
+            if has_budget {
                 *full_at += SPAN_BLOCKS * REFILL_BLOCKS;
                 pace = Pace::Expedited;
             }
         }
+
         if std::mem::replace(&mut self.pace, pace) != pace {
             tracing::info!(height, ?pace, pending_changes = pending.len(), "the pace of empty blocks has changed");
         }

@@ -40,7 +40,8 @@ impl RecordFile {
     /// Makes a fresh record, durably. An unfinished one of an interrupted first start is replaced; the caller knows that
     /// this key has never signed.
     pub fn create(path: &Path, binding: &Binding) -> Result<(), RecordFileError> {
-        let options = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).clone();
+        let options =
+            OpenOptions::new().write(true).create(true).truncate(true).mode(crate::folder::PRIVATE_MODE).clone();
         let file = options.open(path).map_err(io("create", path))?;
         let record = Self { path: path.to_owned(), file };
         record.write(&SigningRecord::create(binding))?;
@@ -67,14 +68,17 @@ impl RecordFile {
             std::io::ErrorKind::NotFound => RecordFileError::Missing(path.to_owned()),
             _ => io("open", path)(error),
         })?;
+
         let mut bytes = Vec::new();
         // One block more than there should be shows a file that is too long.
         let limit = (FILE_BLOCKS + 1) * BLOCK_BYTES as u64;
         (&mut file).take(limit).read_to_end(&mut bytes).map_err(io("read", path))?;
+
         let whole_blocks = bytes.len() / BLOCK_BYTES;
         if bytes.len() % BLOCK_BYTES != 0 || whole_blocks as u64 != FILE_BLOCKS {
             return Err(RecordError::Size(whole_blocks as u64).into());
         }
+
         let blocks: Vec<Box<[u8; BLOCK_BYTES]>> = bytes
             .chunks_exact(BLOCK_BYTES)
             .map(|chunk| {

@@ -1,53 +1,40 @@
-//! The driver thread. Each iteration collects inputs, runs one driver turn and dispatches the output.
+//! Starts and stops the driver thread, and the threads that work for it.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
 
-use bizra_chain::{PublicKey, Restarts};
+use bizra_chain::Restarts;
 use bizra_driver::signing_record::{Binding, SigningRecord};
-use bizra_driver::wire::PeerMessage;
 use bizra_driver::{DiskError, Driver, Fence, Halt, Input, Output, Settings, Verification, Versions};
 use bizra_proto::exit::{ExitReason, Termination};
-use bizra_simplex::types::{Digest, Epoch, Millis};
+use bizra_simplex::types::{Digest, Epoch};
 use bizra_simplex::{Timing, Version};
 use bizra_transaction::ChainId;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::{mpsc, oneshot};
 
-use super::disk::{NodeDisk, disk_error};
+use super::disk::NodeDisk;
+use super::event_loop::{Clock, EventLoop};
 use super::executor::{ExecutedBlocks, Executor, ExecutorSetup};
 use super::keys::NodeKeys;
 use super::metrics::ConsensusMetrics;
 use super::record_file::{RecordFile, RecordFileError};
-use super::status::{observe, publish};
 use super::verifier::Verifier;
 use crate::chain_store::ChainStore;
 use crate::clock::now_milliseconds;
 use crate::configuration::LoadedGenesis;
-use crate::history::{History, HistoryRelay};
+use crate::history::History;
 use crate::identity::{ConsensusKey, IdentityError, SignerFolder};
 use crate::mempool::{KeyCache, PackedBatch, PayloadVerifier};
 use crate::monitoring::StatusHandle;
-use crate::monitoring::freshness::FreshnessTracker;
-use crate::p2p::{NetworkEvent, NetworkHandle, PeerId};
-use crate::snapshot::{Progress, SnapshotMaker, SnapshotService, SnapshotSetup};
+use crate::p2p::{NetworkEvent, NetworkHandle};
+use crate::snapshot::{SnapshotMaker, SnapshotService, SnapshotSetup, SnapshotStore};
 use crate::supervision;
 
-/// Maximum inputs per turn, which keeps turns short under a backlog.
-const INPUTS_PER_TURN_MAX: usize = 512;
-
-/// Maximum sleep between turns, and therefore the maximum interval between status updates.
-const WAKE_MAX: Duration = Duration::from_secs(1);
-
-/// Minimum interval between status updates. Each update wakes all watchers, and turns are frequent.
-const STATUS_INTERVAL: Duration = Duration::from_millis(50);
-
-/// The status is not updated after the executor or the sealer has been silent for this long. The node then counts as
-/// stuck, as it would if the driver were.
-const STAGE_SILENCE_MAX: Duration = Duration::from_secs(10);
+/// The target of the driver thread's logs, which `BIZRA_LOG` filters select.
+pub(super) const LOG_TARGET: &str = module_path!();
 
 /// Why consensus failed to start or stopped.
 #[derive(Debug, thiserror::Error)]
@@ -196,7 +183,17 @@ fn run(setup: ConsensusSetup, signals: Signals) -> Result<Ended, ConsensusError>
         std::env::var_os("BIZRA_PLANTED").map(|_| bizra_simplex::planted::Bug::ClaimUnchecked),
     );
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-    runtime.block_on(turns(setup, signals))
+    runtime.block_on(recover_and_run(setup, signals))
+}
+
+async fn recover_and_run(setup: ConsensusSetup, mut signals: Signals) -> Result<Ended, ConsensusError> {
+    let (mut event_loop, first) = start_driver(setup)?;
+    let output = event_loop.recover(first)?;
+
+    // The receiver is gone if the node is stopping.
+    let _ = signals.recovered.send(());
+
+    Ok(event_loop.run(output, &mut signals.stopped).await?)
 }
 
 /// The chain, volume and key that a signing record is bound to (S1).
@@ -226,238 +223,96 @@ pub fn is_record_refused(signer: &SignerFolder, binding: &Binding) -> Result<boo
     }
 }
 
-async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signals) -> Result<Ended, ConsensusError> {
-    let ConsensusSetup {
-        genesis,
-        restarts,
-        signer,
-        key,
-        volume_id,
-        versions,
-        fence,
-        verification,
-        sender_keys,
+/// Opens the signing record, and checks that the key cannot sign in an epoch before the last pinned restart.
+fn open_checked_record(setup: &ConsensusSetup) -> Result<(RecordFile, SigningRecord), ConsensusError> {
+    let binding = binding(setup.genesis.hash, &setup.volume_id, setup.key.public_key());
+    let (file, record) = open_record(&setup.signer, &binding)?;
+
+    let floor_epoch = record.floor().0;
+    if let Some(restart) = setup.restarts.last().filter(|restart| floor_epoch < restart.epoch) {
+        return Err(ConsensusError::FloorNotRaised(restart.epoch, floor_epoch));
+    }
+    Ok((file, record))
+}
+
+/// Starts the snapshot maker, which wakes the driver after each snapshot because a vote may be waiting for it.
+fn start_snapshot_maker(
+    store: &ChainStore,
+    snapshots: SnapshotStore,
+    driver: mpsc::UnboundedSender<Input>,
+    metrics: &ConsensusMetrics,
+) -> Result<SnapshotMaker, ConsensusError> {
+    let wake_driver = Box::new(move || {
+        let _ = driver.send(Input::Tick);
+    });
+    let blocks = store.blocks.clone();
+    Ok(SnapshotMaker::start(store.database(), blocks, snapshots, wake_driver, metrics.snapshots.clone())?)
+}
+
+/// Starts the driver and its threads. Also returns the driver's first output.
+fn start_driver(setup: ConsensusSetup) -> Result<(EventLoop, Output), ConsensusError> {
+    // A node that is not a validator now may become one in a later epoch.
+    let (record_file, record) = open_checked_record(&setup)?;
+    let ConsensusSetup { genesis, restarts, versions, store, metrics, .. } = setup;
+    let epoch_blocks = genesis.genesis.parameters.epoch_blocks;
+    let restart_height = restarts.last().map(|restart| restart.block.height).unwrap_or_default();
+
+    let chain = ChainId::new(&genesis.genesis.chain_id).ok_or(ConsensusError::ChainId)?;
+    let (inputs, results) = mpsc::unbounded_channel();
+    let (verifier, _thread) = Verifier::start(PayloadVerifier::with_keys(chain, setup.sender_keys), inputs.clone())?;
+    let clock = Clock::start();
+
+    let snapshot_store = setup.snapshots.store.clone();
+    let maker = start_snapshot_maker(&store, snapshot_store.clone(), inputs.clone(), &metrics)?;
+    let (ready, snapshot_ready) = oneshot::channel();
+    let snapshots = SnapshotService::start(setup.snapshots, ready)?;
+
+    let blocks = store.blocks.clone();
+    let executor = Executor::start(ExecutorSetup {
         store,
-        executed,
-        snapshots,
-        history,
-        network,
-        mut events,
-        mut payloads,
-        returned,
-        aligned,
-        status,
-        metrics,
-    } = setup;
+        executed: setup.executed,
+        maker,
+        newer_version: Version(versions.supported.version().0.saturating_add(1)),
+        inputs,
+        metrics: metrics.clone(),
+    })?;
+
+    let summary = executor.summary.clone();
+    let disk = NodeDisk::new(blocks, Some(record_file), summary, metrics.clone(), snapshot_store, epoch_blocks)?;
     let settings = Settings {
         genesis_hash: genesis.hash,
         timing: Timing::default(),
-        epoch_blocks: Some(genesis.genesis.parameters.epoch_blocks),
+        epoch_blocks: Some(epoch_blocks),
         versions,
         // No peer has proven a key yet. Until it does, a peer does not count as a validator, regardless of its name.
         nodes: BTreeMap::new(),
         restarts,
-        fence,
-        verification,
+        fence: setup.fence,
+        verification: setup.verification,
         aligned_from_bytes: bizra_driver::ALIGNED_FROM_BYTES,
     };
-    // A node that is not a validator now may become one in a later epoch.
-    let binding = binding(genesis.hash, &volume_id, key.public_key());
-    let (file, record) = open_record(&signer, &binding)?;
-    if let Some(restart) = settings.restarts.last().filter(|restart| record.floor().0 < restart.epoch) {
-        return Err(ConsensusError::FloorNotRaised(restart.epoch, record.floor().0));
-    }
-    let restart_height = settings.restarts.last().map(|restart| restart.block.height).unwrap_or_default();
-    let keys = NodeKeys::new(key);
-    let chain = ChainId::new(&genesis.genesis.chain_id).ok_or(ConsensusError::ChainId)?;
-    let (answers, mut answered) = mpsc::unbounded_channel();
-    let made = answers.clone();
-    let (verifier, _thread) = Verifier::start(PayloadVerifier::with_keys(chain, sender_keys), answers.clone())?;
-    let clock = Instant::now();
-    let now = || Millis(clock.elapsed().as_millis() as u64);
-    // A vote may be waiting for a snapshot. A tick makes the driver check again.
-    let made = Box::new(move || {
-        let _ = made.send(Input::Tick);
-    });
-    let kept = snapshots.store.clone();
-    let maker =
-        SnapshotMaker::start(store.database(), store.blocks.clone(), kept.clone(), made, metrics.snapshots.clone())?;
-    let (ready, mut snapshot_ready) = oneshot::channel();
-    let service = SnapshotService::start(snapshots, ready)?;
-    let (blocks, newer_version) = (store.blocks.clone(), Version(versions.supported.version().0.saturating_add(1)));
-    let executor = Executor::start(ExecutorSetup {
-        store,
-        executed,
-        maker,
-        newer_version,
-        inputs: answers,
-        metrics: metrics.clone(),
-    })?;
-    let kept = (kept, genesis.genesis.parameters.epoch_blocks);
-    let disk = NodeDisk::new(blocks, Some(file), executor.summary.clone(), metrics.clone(), kept)?;
-    let dispatch = |mut output: Output, driver: &Driver<NodeDisk, NodeKeys>| {
-        let blocks = std::mem::take(&mut output.execute);
-        executor.execute(blocks, driver.core().config().me.is_some()).map_err(Halt::Disk)?;
-        for payload in &output.returned {
-            returned(payload);
-        }
-        let peers = driver.aligned_peers();
-        aligned(peers.is_some());
-        verifier.expect(peers.unwrap_or(0));
-        dispatch(output, driver, &network, &verifier, &metrics);
-        Ok::<_, Halt>(())
+    let keys = NodeKeys::new(setup.key);
+    let (driver, first) = Driver::start(settings, disk, keys, Some(record), clock.now(), now_milliseconds())?;
+
+    let event_loop = EventLoop {
+        driver,
+        executor,
+        snapshots,
+        snapshot_ready,
+        verifier,
+        results,
+        metrics,
+        status: setup.status,
+        aligned: setup.aligned,
+        returned: setup.returned,
+        payloads: setup.payloads,
+        events: setup.events,
+        network: setup.network,
+        history: setup.history,
+        clock,
+        genesis_hash: genesis.hash,
+        restart_height,
+        supported: versions.supported,
     };
-
-    let (mut driver, first) = Driver::start(settings, disk, keys, Some(record), now(), now_milliseconds())?;
-    dispatch(first, &driver)?;
-    executor.wait().map_err(Halt::Disk)?;
-    let mut output = driver.turn(now(), now_milliseconds(), std::iter::from_fn(|| answered.try_recv().ok()))?;
-    tracing::info!(
-        height = driver.core().anchor().height().0,
-        view = driver.core().view().0,
-        epoch = driver.core().config().epoch.0,
-        validator = driver.core().config().me.map(|index| index.0),
-        "consensus started"
-    );
-    // The receiver is gone if the node is stopping.
-    let _ = recovered.send(());
-    let mut relay = HistoryRelay::new(history.clone(), network.clone(), genesis.hash);
-    let (mut status_due, mut freshness) = (Instant::now(), FreshnessTracker::default());
-    let mut progressed = (driver.executed(), Instant::now());
-    loop {
-        let mut sleep = output.wake.map_or(WAKE_MAX, |wake| Duration::from_millis(wake.0.saturating_sub(now().0)));
-        dispatch(output, &driver)?;
-        if !driver.is_executing() || driver.executed() > progressed.0 {
-            progressed = (driver.executed(), Instant::now());
-        }
-        let until_status = status_due.saturating_duration_since(Instant::now());
-        if until_status.is_zero() {
-            let progress = service.progress();
-            driver.pause_ranges(progress.is_some_and(Progress::is_downloading));
-            let kept = history.summary();
-            service.heights(driver.executed(), driver.network_height(), kept.is_next_block_lost);
-            driver.set_sources(kept.sources.iter().map(|peer| peer.0).collect());
-            driver.set_upstreams(network.upstreams().iter().map(|peer| peer.0).collect());
-            let ledger = executor.summary.lock().clone();
-            driver.set_pace(ledger.pace);
-            let assessment = freshness.assess(observe(&driver, restart_height, &status, progress), Instant::now());
-            if progressed.1.elapsed() < STAGE_SILENCE_MAX {
-                publish(
-                    &driver,
-                    (versions.supported, &ledger),
-                    &network,
-                    &status,
-                    &metrics,
-                    (assessment, progress),
-                    &kept,
-                );
-            }
-            status_due = Instant::now() + STATUS_INTERVAL;
-        } else {
-            sleep = sleep.min(until_status);
-        }
-        let mut inputs = Vec::new();
-        tokio::select! {
-            biased;
-            _ = &mut stopped => {
-                executor.finish().and_then(|()| driver.into_disk().close()).map_err(Halt::Disk)?;
-                return Ok(Ended::Stopped);
-            }
-            Ok(result) = &mut snapshot_ready => {
-                result.map_err(|error| Halt::Disk(disk_error(error)))?;
-                return Ok(Ended::SnapshotReady);
-            }
-            Some(input) = answered.recv() => inputs.push(input),
-            Some(event) = events.recv() => inputs.extend(input(event, &network, &service, &history, &metrics)),
-            Some(batch) = payloads.recv() => inputs.push(Input::Payload(batch.payload)),
-            () = tokio::time::sleep(sleep.min(WAKE_MAX)) => {}
-        }
-        while inputs.len() < INPUTS_PER_TURN_MAX {
-            if let Ok(input) = answered.try_recv() {
-                inputs.push(input);
-            } else if let Ok(event) = events.try_recv() {
-                inputs.extend(input(event, &network, &service, &history, &metrics));
-            } else if let Ok(batch) = payloads.try_recv() {
-                inputs.push(Input::Payload(batch.payload));
-            } else {
-                break;
-            }
-        }
-        inputs.push(Input::Tick);
-        let inputs = relay.filter(inputs, driver.disk()).map_err(Halt::Disk)?;
-        metrics.turns.inc();
-        let timer = metrics.turn_seconds.start_timer();
-        output = driver.turn(now(), now_milliseconds(), inputs)?;
-        timer.observe_duration();
-    }
-}
-
-fn dispatch(
-    output: Output,
-    driver: &Driver<NodeDisk, NodeKeys>,
-    network: &NetworkHandle,
-    verifier: &Verifier,
-    metrics: &ConsensusMetrics,
-) {
-    let peers = network.senders();
-    for (destination, message) in output.sends {
-        if let (bizra_driver::Destination::All, PeerMessage::Batch(_)) = (destination, &message) {
-            peers.only(|peer| driver.pushes_to(peer.0)).send_message(destination, &message);
-        } else {
-            peers.send_message(destination, &message);
-        }
-    }
-    for batch in output.verify {
-        if !verifier.check(batch) {
-            tracing::error!("the verifier thread has exited");
-        }
-    }
-    for node in output.blamed {
-        network.malformed(PeerId(node), &"it signed an invalid batch, or sent an invalid signature");
-    }
-    for (first, second) in output.evidence {
-        metrics.evidence.inc();
-        tracing::error!(
-            validator = first.signer.0,
-            ?first,
-            ?second,
-            "equivocation: a validator signed conflicting votes"
-        );
-    }
-}
-
-/// Converts a network event to a driver input. The driver identifies peers by their `p2p` ids.
-fn input(
-    event: NetworkEvent,
-    network: &NetworkHandle,
-    service: &SnapshotService,
-    history: &History,
-    metrics: &ConsensusMetrics,
-) -> Option<Input> {
-    match event {
-        NetworkEvent::Frame(inbound) => {
-            let from = inbound.from;
-            match PeerMessage::decode(inbound.frame) {
-                Ok(request) if request.is_question() && !network.allows_request(from, request.lookups()) => None,
-                Ok(message) => {
-                    let message = service.take(from, history.take(from, message, network)?)?;
-                    Some(Input::Message(from.0, message))
-                }
-                Err(error) => {
-                    metrics.malformed_frames.inc();
-                    network.malformed(from, &error);
-                    None
-                }
-            }
-        }
-        // Ignore a late event from a peer that has been removed.
-        NetworkEvent::Proven(peer, key) => {
-            let name = network.name(peer)?;
-            tracing::info!(peer = name, public_key = hex::encode(key), "a peer has proven its consensus key");
-            Some(Input::Holder(peer.0, Some(PublicKey(key))))
-        }
-        NetworkEvent::Removed(peer) => Some(Input::Holder(peer.0, None)),
-        NetworkEvent::Connected(peer) => Some(Input::Connected(peer.0)),
-        NetworkEvent::Disconnected(_) => None,
-    }
+    Ok((event_loop, first))
 }

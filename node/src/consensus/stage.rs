@@ -52,7 +52,8 @@ impl<J: Send + 'static> Stage<J> {
         failure: Failure,
         mut work: impl FnMut(J) -> Result<(), DiskError> + Send + 'static,
     ) -> std::io::Result<Self> {
-        let ((sender, messages), shared) = (mpsc::channel(), failure.clone());
+        let (sender, messages) = mpsc::channel();
+        let shared = failure.clone();
         let thread = supervision::permanent_thread(name, move || {
             for message in messages {
                 match message {

@@ -36,23 +36,35 @@ pub(super) fn observe(
     }
 }
 
+/// The parts of the status that do not come from the driver.
+pub(super) struct StatusUpdate<'a> {
+    /// The highest protocol version that this node supports.
+    pub(super) supported: Protocol,
+    pub(super) ledger: &'a LedgerSummary,
+    pub(super) assessment: Assessment,
+    pub(super) snapshot: Option<Progress>,
+    pub(super) history: &'a Summary,
+}
+
 pub(super) fn publish(
     driver: &Driver<NodeDisk, NodeKeys>,
-    (supported, &LedgerSummary { policy, capacity, newer_power, .. }): (Protocol, &LedgerSummary),
+    update: &StatusUpdate<'_>,
     network: &NetworkHandle,
     status: &StatusHandle,
     metrics: &ConsensusMetrics,
-    (assessment, snapshot): (Assessment, Option<Progress>),
-    history: &Summary,
 ) {
+    let &StatusUpdate { supported, ledger, assessment, snapshot, history } = update;
+    let &LedgerSummary { policy, capacity, newer_power, .. } = ledger;
     let core = driver.core();
     let anchor = core.anchor();
+
     metrics.finalized_height.set(anchor.height().0.cast_signed());
     metrics.view.set(core.view().0.cast_signed());
     metrics.unordered_batches.set((driver.unordered_batches() as u64).cast_signed());
     metrics.protocol_version.set(i64::from(core.config().protocol.version().0));
     metrics.supported_version.set(i64::from(supported.version().0));
     metrics.newer_power.set(newer_power.cast_signed());
+
     let peers = network.peers();
     status.update(|status| {
         status.epoch = core.config().epoch.0;
@@ -65,6 +77,7 @@ pub(super) fn publish(
         status.archived_height = history.archived_height;
         status.unavailable_height = history.unavailable_height.unwrap_or(0);
         status.last_voted_height = driver.last_voted().0;
+
         status.protocol_version = core.config().protocol.version().0;
         status.supported_protocol_version = supported.version().0;
         status.newer_protocol_power = newer_power;
@@ -72,6 +85,7 @@ pub(super) fn publish(
         status.capacity = Some(capacity.into());
         status.total_power = core.config().validators.total().0;
         status.power = core.config().me.and_then(|me| core.config().validators.power(me)).map_or(0, |power| power.0);
+
         status.set_sync_state(assessment.sync_state);
         status.set_freshness(assessment.freshness);
         status.snapshot = snapshot.map(|Progress { epoch, height, chunks, chunks_total }| SnapshotProgress {
@@ -86,6 +100,7 @@ pub(super) fn publish(
             Signing::Allowed => SigningState::Allowed,
             Signing::Fenced => SigningState::Fenced,
         });
+
         status.peers = peers
             .into_iter()
             .map(|peer| PeerStatus {

@@ -38,22 +38,7 @@ impl Verifier {
         let (sender, receiver) = mpsc::channel::<Unverified>();
         let expected = Arc::new(AtomicUsize::new(0));
         let count = Arc::clone(&expected);
-        let thread = supervision::permanent_thread("verifier", move || {
-            let mut waiting = Waiting::default();
-            while let Some(batches) = gather(&mut waiting, &receiver, &count, GATHER_TIME) {
-                let payloads: Vec<_> = batches.iter().map(|it| (it.batch.payload.clone(), it.protocol)).collect();
-                let verdicts = verifier.verify(&payloads);
-                for (Unverified { digest, batch, .. }, verdict) in batches.into_iter().zip(verdicts) {
-                    let valid = verdict.is_ok();
-                    if let Err(error) = verdict {
-                        tracing::warn!(origin = %batch.origin, reason = error.reason(), %error, "invalid batch");
-                    }
-                    if answers.send(Input::BatchVerified(digest, batch, valid)).is_err() {
-                        return;
-                    }
-                }
-            }
-        })?;
+        let thread = supervision::permanent_thread("verifier", move || run(&verifier, &receiver, &count, &answers))?;
         Ok((Self { sender, expected }, thread))
     }
 
@@ -68,6 +53,30 @@ impl Verifier {
     }
 }
 
+/// Verifies batches until the driver has exited.
+fn run(
+    verifier: &PayloadVerifier,
+    receiver: &mpsc::Receiver<Unverified>,
+    expected: &AtomicUsize,
+    answers: &tokio::sync::mpsc::UnboundedSender<Input>,
+) {
+    let mut waiting = Waiting::default();
+    while let Some(batches) = gather(&mut waiting, receiver, expected, GATHER_TIME) {
+        let payloads: Vec<_> = batches.iter().map(|next| (next.batch.payload.clone(), next.protocol)).collect();
+        let verdicts = verifier.verify(&payloads);
+
+        for (Unverified { digest, batch, .. }, verdict) in batches.into_iter().zip(verdicts) {
+            let valid = verdict.is_ok();
+            if let Err(error) = verdict {
+                tracing::warn!(origin = %batch.origin, reason = error.reason(), %error, "invalid batch");
+            }
+            if answers.send(Input::BatchVerified(digest, batch, valid)).is_err() {
+                return;
+            }
+        }
+    }
+}
+
 /// Waits for the next batch, and then for up to `time` until there are as many as expected. Returns `None` when the
 /// driver has exited.
 fn gather(
@@ -79,8 +88,10 @@ fn gather(
     if waiting.is_empty() {
         waiting.add(receiver.recv().ok()?);
     }
+
     let started = Instant::now();
-    let (mut bytes, mut batches) = (0, Vec::new());
+    let mut bytes = 0;
+    let mut batches = Vec::new();
     loop {
         for batch in receiver.try_iter() {
             waiting.add(batch);
@@ -91,6 +102,7 @@ fn gather(
             bytes += batch.batch.payload.len();
             batches.push(batch);
         }
+
         if bytes >= BYTES_AT_ONCE || batches.len() >= expected.load(Ordering::Relaxed) {
             return Some(batches);
         }
