@@ -55,7 +55,8 @@ impl Connector {
         address: &str,
         resolver: &Resolver,
     ) -> Result<Option<(Channel, [u8; 32])>, DialError> {
-        let (remote, addresses) = (self.remote.as_ref().ok_or(DialError::NoAddress)?, [address.to_owned()]);
+        let remote = self.remote.as_ref().ok_or(DialError::NoAddress)?;
+        let addresses = [address.to_owned()];
         match dial(resolver, &addresses, |_| true, |socket, address| remote.open(socket, address, None)).await {
             Err(DialError::OwnAddress) => Ok(None),
             opened => opened.map(Some),

@@ -32,7 +32,11 @@ pub(super) async fn dial<'a, T, F: Future<Output = Result<T, DialError>>>(
     authenticate: impl Fn(TcpStream, &'a str) -> F,
 ) -> Result<T, DialError> {
     resolver.retain(addresses);
-    let (is_allowed, authenticate, mut hosts) = (&is_allowed, &authenticate, Vec::new());
+
+    // The attempts share both functions.
+    let is_allowed = &is_allowed;
+    let authenticate = &authenticate;
+    let mut hosts = Vec::new();
     for address in addresses {
         hosts.push(async move {
             let failed = move |error| DialError::Connect(address.clone(), error);
@@ -42,6 +46,7 @@ pub(super) async fn dial<'a, T, F: Future<Output = Result<T, DialError>>>(
             if found.is_empty() {
                 return Err(failed(io::Error::other("it is a loopback or link-local address")));
             }
+
             let attempt =
                 |candidate| async move { authenticate(connect(candidate).await.map_err(failed)?, address).await };
             race(alternate_families(&found).into_iter().map(attempt).collect()).await
@@ -66,11 +71,14 @@ fn alternate_families(found: &[SocketAddr]) -> Vec<SocketAddr> {
 
 /// Staggers the attempts. If all fail, returns the error of the first one that reached a node, or else of the first.
 async fn race<T>(attempts: Vec<impl Future<Output = Result<T, DialError>>>) -> Result<T, DialError> {
-    let (mut waiting, mut running, mut errors) =
-        (attempts.into_iter().enumerate(), FuturesUnordered::new(), Vec::new());
+    let mut waiting = attempts.into_iter().enumerate();
+    let mut running = FuturesUnordered::new();
+    let mut errors = Vec::new();
+
     while let Some((index, attempt)) = waiting.next() {
         running.push(attempt.map(move |outcome| (index, outcome)));
-        let (started, mut delay) = (Instant::now(), ATTEMPT_DELAY);
+        let started = Instant::now();
+        let mut delay = ATTEMPT_DELAY;
         loop {
             tokio::select! {
                 Some((index, outcome)) = running.next() => match outcome {
@@ -85,6 +93,7 @@ async fn race<T>(attempts: Vec<impl Future<Output = Result<T, DialError>>>) -> R
             }
         }
     }
+
     let first = errors.into_iter().min_by_key(|(index, error)| (!error.reached_node(), *index));
     Err(first.map_or(DialError::NoAddress, |(_, error)| error))
 }

@@ -174,6 +174,7 @@ impl Dialer {
                 // remote peer decides how often its address changes.
                 _ = address.changed() => Err(DialError::Moved),
             };
+
             let error = match opened {
                 Ok(open) => {
                     self.report(true).await;
@@ -191,10 +192,13 @@ impl Dialer {
                 }
                 Err(error) => error,
             };
+
             if matches!(error, DialError::Arrived) {
-                (redialed_at, backoff) = (Some(Instant::now()), BACKOFF_FIRST);
+                redialed_at = Some(Instant::now());
+                backoff = BACKOFF_FIRST;
                 continue;
             }
+
             let unproven = matches!(error, DialError::WrongProof | DialError::OwnKey);
             // Nodes start at different times, so an unreachable peer is logged only after a while.
             let is_notable =
@@ -202,12 +206,14 @@ impl Dialer {
             if is_notable && warning.allows() {
                 tracing::warn!(peer = self.peer.name, lane = self.lane.name(), %error, "not connected to a peer");
             }
+
             tokio::select! {
                 () = tokio::time::sleep(jittered(backoff)) => {
                     backoff = if unproven { BACKOFF_MAX } else { backoff.saturating_mul(2).min(BACKOFF_MAX) };
                 }
                 () = arrival(&mut arrivals, redialed_at, Duration::ZERO), if !unproven => {
-                    (redialed_at, backoff) = (Some(Instant::now()), BACKOFF_FIRST);
+                    redialed_at = Some(Instant::now());
+                    backoff = BACKOFF_FIRST;
                 }
             }
         }
@@ -220,6 +226,7 @@ impl Dialer {
             let client = PeerClient::new(self.connector.open_remote(&self.peer, addresses).await?);
             return Ok(Open { client, hello: Frame { payload: vec![self.lane.number()].into() } });
         }
+
         let (channel, exporter) = self.connector.open_local(&self.peer, addresses).await?;
         let mut client = PeerClient::new(channel);
         let hello = self.hello(&exporter);
@@ -227,6 +234,7 @@ impl Dialer {
         let answer = timeout(ANSWER_TIMEOUT, client.send(stream::once(async { introduction })))
             .await?
             .map_err(|status| DialError::Refused(Box::new(status)))?;
+
         let public_key = self.check(&answer.into_inner(), &exporter).inspect_err(|error| {
             let reason = if matches!(error, DialError::OwnKey) { "own_key" } else { "wrong_proof" };
             self.handle.metrics().peer_refused(reason);
@@ -247,11 +255,9 @@ impl Dialer {
             signer: &self.peer.name,
             other: &self.own.node_name,
         };
-        let (Ok(public_key), Ok(signature)) =
-            (answer.public_key.as_slice().try_into(), answer.signature.as_slice().try_into())
-        else {
-            return Err(DialError::WrongProof);
-        };
+        let public_key = answer.public_key.as_slice().try_into().map_err(|_| DialError::WrongProof)?;
+        let signature = answer.signature.as_slice().try_into().map_err(|_| DialError::WrongProof)?;
+
         let proof = Proof { public_key, signature };
         if !proof.shows(&statement) {
             Err(DialError::WrongProof)
@@ -268,7 +274,10 @@ impl Dialer {
         // from the next stream.
         let (_open, closed) = watch::channel(());
         let Open { mut client, hello } = open;
-        let (peer, handle, lane) = (Arc::clone(&self.peer), self.handle.clone(), self.lane);
+
+        let peer = Arc::clone(&self.peer);
+        let handle = self.handle.clone();
+        let lane = self.lane;
         let frames = stream::unfold((peer, handle, closed), move |(peer, handle, mut closed)| async move {
             let payload = tokio::select! {
                 biased;
@@ -280,6 +289,7 @@ impl Dialer {
             metrics.bytes_sent.inc_by(payload.len() as u64);
             Some((Frame { payload }, (peer, handle, closed)))
         });
+
         let ended = client.send(stream::once(async { hello }).chain(frames)).await;
         let status = ended.err().unwrap_or_else(|| tonic::Status::ok("the peer closed the stream"));
         Err(DialError::Ended(Box::new(status)))

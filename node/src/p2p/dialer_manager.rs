@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use super::connector::Connector;
 use super::dialer::Dialer;
 use super::metrics::NetworkMetrics;
-use super::peer::{Directory, Listing};
+use super::peer::{Changes, Directory, Listing, Peer, Table};
 use super::queue::Lane;
 use super::remote::RemotePeer;
 use super::serving::ServingBudgets;
@@ -18,6 +18,9 @@ use crate::configuration::PeerConfiguration;
 
 /// How often the remote peers are compared with the keys that local peers have proven, and with their limits.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The name of a remote peer ends with this many bytes of its key.
+const KEY_PREFIX_BYTES: usize = 4;
 
 /// Owns the dialers.
 pub(super) struct DialerManager {
@@ -55,22 +58,10 @@ impl DialerManager {
     fn listings(&mut self) -> Vec<Listing> {
         let table = self.directory.table();
         let is_local = |key: [u8; 32]| table.iter().any(|peer| !peer.is_remote && peer.key() == Some(key));
-        let local = |PeerConfiguration { name, address, upstream }| Listing {
-            name,
-            key: None,
-            addresses: vec![address],
-            is_upstream: upstream,
-        };
-        // No node name contains `@`, so a remote peer cannot take the name of a local one.
-        let remote = |RemotePeer { key, name, addresses }| Listing {
-            name: format!("{name}@{}", hex::encode(&key[..4])),
-            key: Some(key),
-            addresses,
-            is_upstream: false,
-        };
-        let (locals, remotes) = (self.local.borrow_and_update().clone(), self.remote.borrow_and_update().clone());
-        let remotes = remotes.into_iter().filter(|peer| !is_local(peer.key)).map(remote);
-        locals.into_iter().map(local).chain(remotes).collect()
+        let locals = self.local.borrow_and_update().clone();
+        let remotes = self.remote.borrow_and_update().clone();
+        let remotes = remotes.into_iter().filter(|peer| !is_local(peer.key)).map(remote_listing);
+        locals.into_iter().map(local_listing).chain(remotes).collect()
     }
 
     /// Applies the current lists.
@@ -79,12 +70,27 @@ impl DialerManager {
         let changes = self.directory.change(listings);
         let table = self.directory.table();
         self.metrics.peers.set((table.len() as u64).cast_signed());
+
+        self.update_serving_budgets(&table);
+        self.report_changes(&changes, &table).await;
+
+        while self.dialers.try_join_next().is_some() {}
+        for peer in changes.added {
+            self.start_dialers(&peer);
+        }
+    }
+
+    fn update_serving_budgets(&mut self, table: &Table) {
         for peer in table.iter().filter(|peer| peer.is_remote) {
             if let Some((port, key)) = self.connector.remote.as_ref().zip(peer.key()) {
                 peer.set_serving_budget(self.budgets.get(port.gate.serving_limit(key), &self.metrics));
             }
         }
         self.budgets.prune(&self.metrics);
+    }
+
+    /// Tells consensus which peers are gone, and which peers now hold the keys of added and removed remote peers.
+    async fn report_changes(&self, changes: &Changes, table: &Table) {
         let mut holders = Vec::new();
         for peer in &changes.removed {
             // Without a receiver the node is stopping.
@@ -92,6 +98,7 @@ impl DialerManager {
             // Consensus knows one holder of each key, which may have been the removed peer.
             holders.extend(table.iter().find(|other| peer.is_remote && other.key() == peer.key()));
         }
+
         // A remote peer is its key: every connection has to prove it.
         holders.extend(changes.added.iter().filter(|peer| peer.is_remote));
         for holder in holders {
@@ -99,19 +106,29 @@ impl DialerManager {
                 holder.report_key(place);
             }
         }
-        while self.dialers.try_join_next().is_some() {}
-        for peer in changes.added {
-            for lane in Lane::ALL {
-                let dialer = Dialer {
-                    peer: Arc::clone(&peer),
-                    lane,
-                    own: Arc::clone(&self.own),
-                    connector: self.connector.clone(),
-                    handle: self.handle.clone(),
-                    events: self.events.clone(),
-                };
-                self.dialers.spawn(crate::supervision::temporary("dialer", dialer.run(self.stopped.clone())));
-            }
+    }
+
+    fn start_dialers(&mut self, peer: &Arc<Peer>) {
+        for lane in Lane::ALL {
+            let dialer = Dialer {
+                peer: Arc::clone(peer),
+                lane,
+                own: Arc::clone(&self.own),
+                connector: self.connector.clone(),
+                handle: self.handle.clone(),
+                events: self.events.clone(),
+            };
+            self.dialers.spawn(crate::supervision::temporary("dialer", dialer.run(self.stopped.clone())));
         }
     }
+}
+
+fn local_listing(PeerConfiguration { name, address, upstream }: PeerConfiguration) -> Listing {
+    Listing { name, key: None, addresses: vec![address], is_upstream: upstream }
+}
+
+fn remote_listing(RemotePeer { key, name, addresses }: RemotePeer) -> Listing {
+    // No node name contains `@`, so a remote peer cannot take the name of a local one.
+    let name = format!("{name}@{}", hex::encode(&key[..KEY_PREFIX_BYTES]));
+    Listing { name, key: Some(key), addresses, is_upstream: false }
 }

@@ -31,6 +31,7 @@ impl HandshakeLimiter {
             // An address with a full budget is equivalent to an untracked one.
             self.known.retain(|_, budget| !budget.is_full());
         }
+
         let is_tracked = self.known.len() < ADDRESSES_MAX || self.known.contains_key(&address);
         let budget = if is_tracked { self.known.entry(address).or_insert_with(budget) } else { &mut self.others };
         let admitted = !budget.is_overdrawn();

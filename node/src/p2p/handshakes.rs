@@ -23,6 +23,7 @@ impl Handshakes {
         if self.0.len() <= HANDSHAKES_MAX {
             return false;
         }
+
         let count = |address: &IpAddr| self.0.iter().filter(|(other, _)| other == address).count();
         // Iterate in reverse to get the first maximum, because `max_by_key` returns the last.
         let place = (0..self.0.len()).rev().max_by_key(|place| count(&self.0[*place].0)).unwrap_or_default();

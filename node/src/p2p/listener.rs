@@ -145,9 +145,11 @@ pub(crate) fn accept(
 ) -> ReceiverStream<io::Result<Connection>> {
     let (sender, receiver) = mpsc::channel(1);
     tokio::spawn(crate::supervision::permanent("tls-listener", async move {
-        let (mut handshakes, mut limiter) = (Handshakes::default(), HandshakeLimiter::new());
+        let mut handshakes = Handshakes::default();
+        let mut limiter = HandshakeLimiter::new();
         // A proxied connection counts against its client's limits, once its header has named that client.
-        let (mut headers, mut proxied) = (Handshakes::default(), JoinSet::new());
+        let mut headers = Handshakes::default();
+        let mut proxied = JoinSet::new();
         let is_proxy = |address| matches!(&authentication, Authentication::Key(port) if port.gate.is_proxy(address));
         let mut stopped = std::pin::pin!(stopped.wait_for(|stop| *stop).map(drop));
         loop {
@@ -176,25 +178,36 @@ pub(crate) fn accept(
                 () = &mut stopped => return,
                 () = sender.closed() => return,
             };
+
             if !limiter.admits(address.ip()) {
                 limits.note_refusal(address, &io::Error::other("this address exceeded the handshake rate limit"));
                 continue;
             }
-            let (authentication, host, sender) = (authentication.clone(), Arc::clone(&limits), sender.clone());
-            let handshake = tokio::spawn(crate::supervision::per_request(async move {
-                let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, admit(socket, authentication, &host)).await;
-                match admitted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-                    // If the channel is closed, the server has stopped and the connection can be dropped.
-                    Ok(connection) => drop(sender.send(Ok(connection)).await),
-                    Err(error) => host.note_refusal(address, &error),
-                }
-            }));
-            if handshakes.add(address.ip(), handshake.abort_handle()) {
+
+            let task = handshake(socket, address, authentication.clone(), Arc::clone(&limits), sender.clone());
+            let task = tokio::spawn(crate::supervision::per_request(task));
+            if handshakes.add(address.ip(), task.abort_handle()) {
                 limits.note_refusal(address, &io::Error::other("too many pending handshakes; aborting the oldest"));
             }
         }
     }));
     ReceiverStream::new(receiver)
+}
+
+/// Authenticates a caller, and passes its connection to the server.
+async fn handshake(
+    socket: TcpStream,
+    address: SocketAddr,
+    authentication: Authentication,
+    limits: Arc<ConnectionLimits>,
+    server: mpsc::Sender<io::Result<Connection>>,
+) {
+    let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, admit(socket, authentication, &limits)).await;
+    match admitted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+        // If the channel is closed, the server has stopped and the connection can be dropped.
+        Ok(connection) => drop(server.send(Ok(connection)).await),
+        Err(error) => limits.note_refusal(address, &error),
+    }
 }
 
 /// Reads a proxy's header, and returns the connection with the address of the proxy's client.
@@ -205,7 +218,8 @@ async fn identify(
 ) -> Option<(TcpStream, SocketAddr)> {
     let client = tokio::time::timeout(HANDSHAKE_TIMEOUT, proxy::read(&mut socket)).await;
     let client = client.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-    Some((socket, client.inspect_err(|error| limits.note_refusal(proxy, error)).ok()?.unwrap_or(proxy)))
+    let client = client.inspect_err(|error| limits.note_refusal(proxy, error)).ok()?;
+    Some((socket, client.unwrap_or(proxy)))
 }
 
 async fn admit(socket: TcpStream, authentication: Authentication, limits: &ConnectionLimits) -> io::Result<Connection> {
@@ -215,11 +229,13 @@ async fn admit(socket: TcpStream, authentication: Authentication, limits: &Conne
         Authentication::Key(port) => port.server(),
     };
     let mut stream = TlsAcceptor::from(config).accept(socket).await?;
+
     let (_, session) = stream.get_ref();
     let names = session.peer_certificates().and_then(|chain| chain.first()).map(dns_names).unwrap_or_default();
     let exporter = session
         .export_keying_material(Exporter::default(), EXPORTER_LABEL, None)
         .map_err(|error| io::Error::other(format!("the connection has no exporter: {error}")))?;
+
     let (proven, place) = if let Authentication::Key(port) = &authentication {
         let (peer, place) = port.admit(&mut stream, &exporter).await?;
         (Some(peer), place)

@@ -249,7 +249,8 @@ impl Network {
         let (wanted, wanted_peers) = watch::channel(peers);
         let mut tasks = JoinSet::new();
 
-        let (mut listeners, mut local_address) = (Vec::new(), listen);
+        let mut listeners = Vec::new();
+        let mut local_address = listen;
         if let Some(tls) = tls.clone() {
             let (listener, address) = listener::bind("listen.peer", listen).await?;
             local_address = address;
@@ -297,7 +298,7 @@ impl Network {
         };
         tasks.spawn(crate::supervision::permanent(
             "peer-server",
-            receiver::serve(service, (relay.clone(), peering.clone()), connections, stopped),
+            receiver::serve(service, relay.clone(), peering.clone(), connections, stopped),
         ));
         Ok(Self { handle, local_address, connector, relay, peering, wanted, stop, tasks })
     }
@@ -331,7 +332,8 @@ impl Network {
         configuration: Configuration,
         interval: Duration,
     ) -> watch::Receiver<Configuration> {
-        let (wanted, stopped) = (self.wanted.clone(), self.stop.subscribe());
+        let wanted = self.wanted.clone();
+        let stopped = self.stop.subscribe();
         let (active, changes) = watch::channel(configuration);
         self.tasks.spawn(crate::supervision::permanent(
             "configuration-reload",

@@ -205,12 +205,15 @@ impl Peer {
 
     /// True if a request of this peer may be served, in which case the lookups are charged to its budget.
     pub(super) fn allows_request(&self, lookups: u64) -> bool {
-        let may =
-            !self.answers.is_overdrawn() && lock(&self.serving).as_ref().is_none_or(|budget| !budget.is_exhausted());
+        let may = !self.answers.is_overdrawn() && !self.is_owner_over_budget();
         if may {
             self.answers.spend(LOOKUP_COST_BYTES.saturating_mul(lookups as usize));
         }
         may
+    }
+
+    fn is_owner_over_budget(&self) -> bool {
+        lock(&self.serving).as_ref().is_some_and(|budget| budget.is_exhausted())
     }
 
     /// Charges a response to the peer's budget.
@@ -240,10 +243,12 @@ impl Peer {
         if lane != Lane::Sync {
             return queue.next().await;
         }
+
         let delay = lock(&self.serving).as_ref().map_or(Duration::ZERO, |budget| budget.delay());
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
         }
+
         let frame = queue.next().await;
         self.charge_owner(frame.len());
         frame
@@ -260,6 +265,7 @@ impl Peer {
             ban_state.malformed = 0;
             ban_state.since = now;
         }
+
         ban_state.malformed = ban_state.malformed.saturating_add(1);
         if ban_state.malformed < MALFORMED_MAX {
             return false;
@@ -329,7 +335,9 @@ impl Directory {
     pub(super) fn change(&self, wanted: impl IntoIterator<Item = Listing>) -> Changes {
         let mut next_id = lock(&self.next_id);
         let old = self.table();
-        let (mut changes, mut new) = (Changes::default(), Table::new());
+        let mut changes = Changes::default();
+        let mut new = Table::new();
+
         for listing in wanted {
             if let Some(known) = old.iter().find(|peer| peer.matches(&listing)) {
                 known.is_upstream.store(listing.is_upstream, Ordering::Relaxed);
@@ -341,6 +349,7 @@ impl Directory {
                 new.push(Arc::clone(known));
                 continue;
             }
+
             while find(&old, PeerId(*next_id)).is_some() {
                 *next_id = next_id.wrapping_add(1);
             }
@@ -349,6 +358,7 @@ impl Directory {
             changes.added.push(Arc::clone(&peer));
             new.push(peer);
         }
+
         changes.removed = old.iter().filter(|peer| !new.iter().any(|kept| kept.id == peer.id)).cloned().collect();
         new.sort_unstable_by_key(|peer| peer.id);
         self.table.send_replace(Arc::new(new));

@@ -52,6 +52,14 @@ pub(super) struct Receiver {
     pub(super) unknown_peer_warning: Throttle,
 }
 
+/// What the first frame of a stream establishes.
+struct IntroducedStream {
+    peer: Arc<Peer>,
+    lane: Lane,
+    /// The key that the frame proves. A remote peer has proven its key earlier.
+    key: Option<[u8; 32]>,
+}
+
 /// Why a stream is rejected.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
@@ -110,8 +118,7 @@ impl Receiver {
             return Err(Refusal::WrongCertificate { name, certified: Arc::clone(&caller.names) });
         }
         if hello.genesis_hash != self.own.genesis_hash {
-            let (theirs, ours) = (hello.genesis_hash, self.own.genesis_hash);
-            return Err(Refusal::WrongChain { name, theirs, ours });
+            return Err(Refusal::WrongChain { name, theirs: hello.genesis_hash, ours: self.own.genesis_hash });
         }
         if let Some(left) = peer.ban_remaining() {
             return Err(Refusal::Banned { name, seconds: left.as_secs() + 1 });
@@ -161,18 +168,19 @@ impl Receiver {
         SendResponse { public_key: public_key.to_vec(), signature: signature.to_vec() }
     }
 
-    /// Reads the first frame of a stream, and returns the sender, the lane, and the key that the frame proves.
-    async fn introduce(&self, first: &[u8], caller: &Caller) -> Result<(Arc<Peer>, Lane, Option<[u8; 32]>), Status> {
+    /// Reads the first frame of a stream.
+    async fn introduce(&self, first: &[u8], caller: &Caller) -> Result<IntroducedStream, Status> {
         if let Some(peer) = &caller.proven {
             let lane = if let [number] = first { Lane::from_number(*number) } else { None };
             let lane = lane.ok_or_else(|| self.refuse(&HelloError::Malformed.into(), Some(&peer.name)))?;
             self.charge_hello(peer, lane).await;
-            return Ok((Arc::clone(peer), lane, None));
+            return Ok(IntroducedStream { peer: Arc::clone(peer), lane, key: None });
         }
+
         let hello = Hello::decode(first).map_err(|error| self.refuse(&error.into(), None))?;
         let peer = self.authenticate(&hello, caller).await;
         let peer = peer.map_err(|refusal| self.refuse(&refusal, Some(&hello.node_name)))?;
-        Ok((peer, hello.lane, Some(hello.proof.public_key)))
+        Ok(IntroducedStream { peer, lane: hello.lane, key: Some(hello.proof.public_key) })
     }
 
     async fn charge_hello(&self, peer: &Peer, lane: Lane) {
@@ -188,7 +196,7 @@ impl Receiver {
             .await
             .map_err(|_| Status::deadline_exceeded("no Hello received before the timeout"))??
             .ok_or_else(|| Status::invalid_argument("the stream ended without a Hello"))?;
-        let (peer, lane, key) = self.introduce(&first.payload, &caller).await?;
+        let IntroducedStream { peer, lane, key } = self.introduce(&first.payload, &caller).await?;
         let incoming = &peer.lane(lane).incoming;
         let metrics = self.metrics.lane(lane);
         let stopping = || Status::unavailable("shutting down");
@@ -201,12 +209,14 @@ impl Receiver {
         });
         check_may_continue(&peer, *newest.borrow_and_update() == this_stream)?;
         let mut stopped = self.stopped.clone();
+
         // Report the key before any frame of this stream, so that consensus knows the sender.
         if let Some(key) = key {
             peer.set_key(key, self.events.reserve().await.map_err(|_| stopping())?);
         }
         // A remote peer has proven its key in the handshake, and that key never changes.
         let proven = key.or_else(|| peer.key());
+
         loop {
             let frame = tokio::select! {
                 frame = frames.message() => frame,
@@ -225,6 +235,7 @@ impl Receiver {
             let Some(Frame { payload }) = frame else {
                 return Ok(if key.is_some() { self.answer(&peer, &caller) } else { SendResponse::default() });
             };
+
             metrics.frames_received.inc();
             metrics.bytes_received.inc_by(payload.len() as u64);
             let cost = lane.cost_bytes(payload.len());
@@ -278,9 +289,10 @@ impl PeerService for Receiver {
 /// Serves accepted connections until `stopped` turns true.
 pub(super) async fn serve(
     receiver: Receiver,
-    (relay, peering): (OpenedLater<super::RelayName>, OpenedLater<super::PeeringName>),
+    relay: OpenedLater<super::RelayName>,
+    peering: OpenedLater<super::PeeringName>,
     connections: impl Stream<Item = std::io::Result<Connection>>,
-    mut stopped: watch::Receiver<bool>,
+    stopped: watch::Receiver<bool>,
 ) {
     let service = PeerServer::new(receiver).max_decoding_message_size(FRAME_MAX_BYTES + FRAME_WRAPPING_BYTES);
     let served = Server::builder()
@@ -293,11 +305,9 @@ pub(super) async fn serve(
         .add_service(service)
         .add_service(relay)
         .add_service(peering)
-        .serve_with_incoming_shutdown(connections, async move {
-            // An error means that the network was dropped, which also means stop.
-            let _ = stopped.wait_for(|stop| *stop).await;
-        })
+        .serve_with_incoming_shutdown(connections, crate::shutdown::stopped(stopped))
         .await;
+
     if let Err(error) = served {
         tracing::error!(%error, "the peer server failed");
     }

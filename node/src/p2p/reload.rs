@@ -67,12 +67,14 @@ impl Follower {
         if self.seen.as_ref() == Some(&read) {
             return false;
         }
+
         let path = self.file.display();
         let parsed = match &read {
             Ok(text) => self.parse(text, &self.file).map_err(|error| error.to_string()),
             Err(error) => Err(format!("cannot read {path}: {error}")),
         };
         self.seen = Some(read);
+
         match parsed {
             Err(error) => {
                 tracing::warn!(%error, "rejected the changed configuration; keeping the current one");
@@ -87,7 +89,10 @@ impl Follower {
                 if reloaded.peers != self.configuration.peers {
                     tracing::info!(peers = reloaded.peers.len(), "applied the new peer list");
                 }
-                std::mem::replace(&mut self.configuration, reloaded) != self.configuration
+
+                let has_changed = reloaded != self.configuration;
+                self.configuration = reloaded;
+                has_changed
             }
         }
     }

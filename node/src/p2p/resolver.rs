@@ -70,20 +70,24 @@ impl Resolver {
         if let Ok(literal) = address.parse() {
             return Ok(vec![literal]);
         }
+
         let result = || self.state.borrow().names.get(address)?.result.clone();
         let limit = if matches!(result(), Some(Ok(_))) { NEW_RESULT_TIMEOUT } else { FIRST_RESULT_TIMEOUT };
         let request = self.request(address)?;
         let is_done = |state: &State| state.names.get(address).is_none_or(|name| name.requested_at != Some(request));
         drop(timeout(limit, self.state.subscribe().wait_for(is_done)).await);
+
         let result = result().unwrap_or_else(|| Err("the DNS lookup timed out; check the name servers".to_owned()));
         result.map_err(io::Error::other)
     }
 
     /// Requests a lookup unless one is pending, and returns the time of the pending request.
     fn request(&self, address: &str) -> io::Result<Instant> {
-        let (mut request, mut started) = (Instant::now(), Ok(()));
+        let mut request = Instant::now();
+        let mut started = Ok(());
         self.state.send_modify(|state| {
-            request = *state.names.entry(address.to_owned()).or_default().requested_at.get_or_insert(request);
+            let name = state.names.entry(address.to_owned()).or_default();
+            request = *name.requested_at.get_or_insert(request);
             if !state.has_thread {
                 let resolver = self.clone();
                 started = supervision::temporary_thread("dns", move || resolver.run()).map(drop);
@@ -103,6 +107,7 @@ impl Resolver {
                 state.has_thread = next.is_some();
             });
             let Some((_, address)) = next else { return };
+
             let result = (self.lookup)(&address).map_err(|error| error.to_string());
             self.state.send_modify(|state| {
                 let Some(name) = state.names.get_mut(&address) else { return };

@@ -49,8 +49,9 @@ impl ServingBudget {
 
     /// True if the owner's requests must be dropped.
     pub(super) fn is_exhausted(&self) -> bool {
-        self.delay().as_nanos() * u128::from(self.bytes_per_second)
-            > Duration::from_secs(OVERDRAFT_MAX_BYTES).as_nanos()
+        // Both sides are bytes times 10^9, which avoids a division.
+        let overdraft = self.delay().as_nanos() * u128::from(self.bytes_per_second);
+        overdraft > Duration::from_secs(OVERDRAFT_MAX_BYTES).as_nanos()
     }
 }
 

@@ -47,11 +47,17 @@ impl Admission {
         if self.keys.contains(&record.key) {
             return Ok(None);
         }
-        match authorization.filter(|by| self.owners.get(&by.owner).is_some_and(|keys| keys.accepts(&by.signers()))) {
+
+        match authorization.filter(|authorization| self.is_signed_by_owner(authorization)) {
             None => Err(Rejection::NotAuthorized),
             Some(authorization) if authorization.expiry_seconds <= now_seconds => Err(Rejection::Expired),
             valid => Ok(valid),
         }
+    }
+
+    /// True if the owner is known, and its current keys accept the signers.
+    fn is_signed_by_owner(&self, authorization: &NodeAuthorization) -> bool {
+        self.owners.get(&authorization.owner).is_some_and(|keys| keys.accepts(&authorization.signers()))
     }
 }
 
@@ -70,8 +76,14 @@ pub(super) struct AddressBook {
 
 impl AddressBook {
     pub(super) fn new(genesis_hash: Digest) -> Self {
-        let (admission, records, additions) = Default::default();
-        Self { genesis_hash, admission, records, version: 0, generation: 0, additions }
+        Self {
+            genesis_hash,
+            admission: Admission::default(),
+            records: BTreeMap::new(),
+            version: 0,
+            generation: 0,
+            additions: Vec::new(),
+        }
     }
 
     /// Changes whenever a record is stored or dropped.
@@ -103,6 +115,7 @@ impl AddressBook {
         if known.is_some_and(|known| known.sequence >= record.sequence) {
             return Ok(());
         }
+
         let is_new = known.is_none();
         let addition = self.admission.check(&record, now_seconds)?.filter(|_| is_new);
         if let Some(authorization) = addition {
@@ -111,6 +124,7 @@ impl AddressBook {
         if !record.is_authentic(self.genesis_hash) {
             return Err(Rejection::Malformed);
         }
+
         self.additions.extend(addition.map(|authorization| (authorization.owner, now_seconds)));
         self.version += 1;
         self.records.insert(record.key, (record, self.version));
@@ -121,6 +135,7 @@ impl AddressBook {
     fn check_limits(&mut self, new: &NodeAuthorization, now_seconds: u64) -> Result<(), Rejection> {
         self.additions.retain(|(_, added)| now_seconds.abs_diff(*added) < HOUR_SECONDS);
         let added = self.additions.iter().filter(|(owner, _)| *owner == new.owner).count();
+
         let authorizations = self.records().filter_map(|record| self.admission.check(record, now_seconds).ok()?);
         let outlasting =
             authorizations.filter(|old| old.owner == new.owner && old.expiry_seconds >= new.expiry_seconds);
@@ -146,10 +161,12 @@ impl AddressBook {
                 Err(_) => dropped.push(record.key),
             }
         }
+
         for mut keys in authorized.into_values() {
             keys.sort_unstable();
             dropped.extend(keys.into_iter().skip(KEYS_PER_OWNER_MAX).map(|(_, key)| key));
         }
+
         for key in dropped {
             self.records.remove(&key);
             self.version += 1;

@@ -68,14 +68,20 @@ impl Report {
     /// `own_height` is this node's height when it sent the heartbeat.
     pub(super) fn new(response: &ExchangeResponse, sent_at: Instant, own_height: u64) -> Self {
         let &ExchangeResponse { ready, requests_shutdown, stopping, finalized_height: height, .. } = response;
-        let availability = match () {
-            () if stopping => Availability::Stopping,
-            () if !ready || height.saturating_add(BEHIND_BLOCKS_MAX) < own_height => Availability::NotReady,
-            () => Availability::Available,
+        let is_behind = height.saturating_add(BEHIND_BLOCKS_MAX) < own_height;
+        let availability = if stopping {
+            Availability::Stopping
+        } else if !ready || is_behind {
+            Availability::NotReady
+        } else {
+            Availability::Available
         };
+
+        // The other node read its clock about half a round trip ago.
         let own_clock = now_milliseconds().saturating_sub(sent_at.elapsed().as_millis() as u64 / 2);
         let offset = |clock| i64::try_from(clock).unwrap_or(i64::MAX).saturating_sub_unsigned(own_clock);
         let clock_offset_milliseconds = response.clock_milliseconds.map(offset);
+
         let keys = response.unconnected_keys.iter().take(UNCONNECTED_KEYS_MAX);
         let unconnected = keys.filter_map(|key| key[..].try_into().ok()).collect();
         Self { sent_at, height, clock_offset_milliseconds, unconnected, availability, requests_shutdown }

@@ -22,6 +22,10 @@ use crate::p2p::{Connector, NetworkHandle, PeerId, Resolver};
 const INTERVAL: Duration = Duration::from_secs(1);
 const RECONNECT_PAUSE: Duration = Duration::from_millis(250);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Pause after a seed address has led to this node itself.
+const OWN_ADDRESS_PAUSE: Duration = Duration::from_secs(10);
+/// A heartbeat may cost a signature check and a pass over the book, so it is charged like this many database lookups.
+const HEARTBEAT_COST_LOOKUPS: u64 = 16;
 /// Holds one record.
 const REQUEST_MAX_BYTES: usize = 4 << 10;
 /// Holds the largest possible address book.
@@ -44,28 +48,46 @@ impl Session {
     async fn exchange(&mut self, peering: &Peering) -> Result<Report, Failure> {
         let (record, generation) = peering.with(|state| (state.own_record(), state.book.generation()));
         let known_version = if generation == self.generation { self.known_version } else { 0 };
-        let (own_height, sent_at) = (peering.0.status.finalized_height(), Instant::now());
+
+        let own_height = peering.0.status.finalized_height();
+        let sent_at = Instant::now();
         let response = timeout(RESPONSE_TIMEOUT, self.client.exchange(ExchangeRequest { record, known_version })).await;
         let response = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("")));
         // The message of a status is the peer's own text, so only the code is reported.
         let response =
             response.map_err(|status| Failure::new(NO_RESPONSE, format!("a heartbeat failed: {:?}", status.code())))?;
         let response = response.into_inner();
+
         let learned = peering.with(|state| state.learn_all(&response.records));
         learned.map_err(|_| Failure::new("invalid_record", "it sent an invalid address record".to_owned()))?;
-        (self.known_version, self.generation) = (response.version, generation);
+
+        self.known_version = response.version;
+        self.generation = generation;
         Ok(Report::new(&response, sent_at, own_height))
     }
 }
 
+/// Stores the outcome of a heartbeat, and tells the status and any waiting shutdown request.
+fn record_outcome(peering: &Peering, key: Key, outcome: Result<Report, Failure>) {
+    peering.with(|state| state.contacts.entry(key).or_default().outbound = Some(outcome));
+    let height = peering.with(|state| Links::new(state, Instant::now()).height());
+    peering.0.status.signal(|signals| signals.heartbeat_height = height);
+    peering.0.answered.send_replace(());
+}
+
+fn record_seed(peering: &Peering, address: &str, seed: Seed) {
+    peering.with(|state| {
+        state.seeds.insert(address.to_owned(), seed);
+        state.refresh();
+    });
+}
+
+fn answers_heartbeats(peering: &Peering, key: &Key) -> bool {
+    peering.with(|state| state.contacts.get(key).is_some_and(|peer| peer.report(Instant::now()).is_some()))
+}
+
 /// Sends heartbeats to one peer until the task is aborted.
 pub(super) async fn follow_peer(peering: Peering, connector: Connector, peer: PeerId, key: Key) {
-    let note = |outcome| {
-        peering.with(|state| state.contacts.entry(key).or_default().outbound = Some(outcome));
-        let height = peering.with(|state| Links::new(state, Instant::now()).height());
-        peering.0.status.signal(|signals| signals.heartbeat_height = height);
-        peering.0.answered.send_replace(());
-    };
     let mut urged = peering.0.urged.subscribe();
     let mut pause = RECONNECT_PAUSE;
     loop {
@@ -73,7 +95,7 @@ pub(super) async fn follow_peer(peering: Peering, connector: Connector, peer: Pe
             let mut session = Session::new(connector.open(peer).await?);
             loop {
                 urged.mark_unchanged();
-                note(Ok(session.exchange(&peering).await?));
+                record_outcome(&peering, key, Ok(session.exchange(&peering).await?));
                 pause = RECONNECT_PAUSE;
                 // A shutdown request needs a fresh response at once.
                 let _ = timeout(INTERVAL, urged.changed()).await;
@@ -84,7 +106,7 @@ pub(super) async fn follow_peer(peering: Peering, connector: Connector, peer: Pe
             ended = session => ended,
             error = connector.moved(peer) => Err(error.into()),
         };
-        note(Err(failure));
+        record_outcome(&peering, key, Err(failure));
         sleep(pause).await;
         pause = INTERVAL.min(2 * pause);
     }
@@ -92,37 +114,39 @@ pub(super) async fn follow_peer(peering: Peering, connector: Connector, peer: Pe
 
 /// Asks a seed peer for its records whenever no heartbeats reach it, until the task is aborted.
 pub(super) async fn follow_seed(peering: Peering, connector: Connector, address: String) {
-    let note = |seed: Seed| {
-        peering.with(|state| {
-            state.seeds.insert(address.clone(), seed);
-            state.refresh();
-        });
-    };
-    let (mut key, resolver) = (None, Resolver::default());
+    let mut key = None;
+    let resolver = Resolver::default();
     loop {
-        let is_peer = |key: Key| {
-            peering.with(|state| state.contacts.get(&key).is_some_and(|peer| peer.report(Instant::now()).is_some()))
-        };
         let ask = async {
-            if key.is_some_and(is_peer) {
+            if key.is_some_and(|key| answers_heartbeats(&peering, &key)) {
                 return Ok(true);
             }
             let Some((channel, proven)) = connector.open_seed(&address, &resolver).await? else { return Ok(false) };
             key = Some(proven);
             // This admits the seed peer, so that its own record is stored.
-            note(Seed { key, failure: None });
+            record_seed(&peering, &address, Seed { key, failure: None });
             Session::new(channel).exchange(&peering).await.map(|_| true)
         };
         let is_another_node = ask.await;
-        note(Seed { key, failure: is_another_node.as_ref().err().cloned() });
+        record_seed(&peering, &address, Seed { key, failure: is_another_node.as_ref().err().cloned() });
         // A round-robin name may lead to another node next time.
-        sleep(if matches!(is_another_node, Ok(false)) { 10 * INTERVAL } else { INTERVAL }).await;
+        sleep(if matches!(is_another_node, Ok(false)) { OWN_ADDRESS_PAUSE } else { INTERVAL }).await;
     }
 }
 
 pub(super) struct HeartbeatService {
     peering: Peering,
     network: NetworkHandle,
+}
+
+impl HeartbeatService {
+    fn charge(&self, peer: PeerId, lookups: u64) -> Result<(), Status> {
+        if self.network.allows_request(peer, lookups) {
+            Ok(())
+        } else {
+            Err(Status::resource_exhausted("too many requests"))
+        }
+    }
 }
 
 pub(super) fn service(peering: Peering, network: NetworkHandle) -> PeeringServer<HeartbeatService> {
@@ -135,14 +159,8 @@ impl peering_server::Peering for HeartbeatService {
         let caller = request.extensions().get::<CallingPeer>().copied();
         let CallingPeer { id, key } = caller.ok_or_else(|| Status::unauthenticated("not a peer"))?;
         let ExchangeRequest { record, known_version } = request.into_inner();
-        let charge = |lookups: u64| {
-            self.network
-                .allows_request(id, lookups)
-                .then_some(())
-                .ok_or_else(|| Status::resource_exhausted("too many requests"))
-        };
-        // A call may cost a signature check and a pass over the book.
-        charge(16)?;
+        self.charge(id, HEARTBEAT_COST_LOOKUPS)?;
+
         let ready = self.peering.0.status.is_in_sync_and_ready();
         let finalized_height = self.peering.0.status.finalized_height();
         let (learned, response) = self.peering.with(|state| {
@@ -162,11 +180,13 @@ impl peering_server::Peering for HeartbeatService {
             };
             (learned, response)
         });
+
         if learned.is_err() {
             self.network.malformed(id, &"it sent an invalid address record");
             return Err(Status::invalid_argument("invalid address record"));
         }
-        charge(response.records.len() as u64)?;
+
+        self.charge(id, response.records.len() as u64)?;
         self.network.senders().charge_owner(id, prost::Message::encoded_len(&response));
         Ok(Response::new(response))
     }

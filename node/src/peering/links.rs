@@ -31,8 +31,10 @@ pub(super) fn key_prefix(key: &Key) -> String {
 pub(super) fn in_conflict(contacts: &BTreeMap<Key, Contact>, one: &Key, other: &Key, now: Instant) -> bool {
     let report = |key| contacts.get(key)?.report(now);
     let offsets = [one, other].map(|key| report(key)?.clock_offset_milliseconds);
-    report(one).is_some_and(|report| report.unconnected.contains(other))
-        || matches!(offsets, [Some(one), Some(other)] if one.abs_diff(other) > CLOCK_DIFFERENCE_MAX_MILLISECONDS)
+    let is_unconnected = report(one).is_some_and(|report| report.unconnected.contains(other));
+    let clocks_disagree =
+        matches!(offsets, [Some(one), Some(other)] if one.abs_diff(other) > CLOCK_DIFFERENCE_MAX_MILLISECONDS);
+    is_unconnected || clocks_disagree
 }
 
 /// The other validators of the current and the next epoch at one moment.
@@ -77,7 +79,8 @@ impl<'a> Links<'a> {
     /// The greatest height that an honest validator reports.
     pub(super) fn height(&self) -> u64 {
         let reports = self.current_powers().filter_map(|(key, power)| Some((self.report(&key)?.height, power)));
-        Thresholds::of(self.current_powers().map(|(_, power)| power).sum::<u64>()).reached(reports).unwrap_or(0)
+        let total: u64 = self.current_powers().map(|(_, power)| power).sum();
+        Thresholds::of(total).reached(reports).unwrap_or(0)
     }
 
     /// The validators with which this node is not connected in both directions.

@@ -27,10 +27,12 @@ impl Membership {
     pub(super) fn read(ledger: &LedgerReader, epoch: u64, configured: &[String]) -> Result<Self, StorageError> {
         let latest = ledger.validator_set(None)?.map_or(0, |set| set.epoch);
         let current = epoch.clamp(latest.saturating_sub(1), latest);
+
         let set = |epoch| ledger.validator_set(Some(epoch));
         let previous = current.checked_sub(1).map(set).transpose()?.flatten();
         let voting = (current..=latest).filter_map(|epoch| set(epoch).transpose()).collect::<Result<_, _>>()?;
         let mut membership = Self { previous, voting, owners: BTreeMap::new() };
+
         let mut owners: BTreeSet<Address> = configured.iter().filter_map(|owner| owner.parse().ok()).collect();
         owners.extend(membership.members().map(|member| member.owner).chain(ledger.approved_owners()?));
         for owner in owners {

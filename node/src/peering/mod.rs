@@ -111,21 +111,32 @@ impl Peering {
         if settings.addresses.is_empty() {
             tracing::warn!("`peering.addresses` is empty, so no other cluster can send this node anything");
         }
+
         let file = data_dir.join(file::NAME);
         let saved = file::read(&file);
         let remembered = saved.iter().map(|record| record.key).chain(restart_keys).collect();
+
         let mut state = State::new(key, genesis_hash, node_name, remembered);
-        (state.membership, state.settings) = (Membership::read(&ledger, 0, &settings.members)?, settings);
+        state.membership = Membership::read(&ledger, 0, &settings.members)?;
+        state.settings = settings;
         state.refresh();
         for record in saved {
             // A damaged record is replaced by gossip.
             let _ = state.learn(record);
         }
+
         let peers = watch::Sender::new(state.remote_peers());
-        let limits = watch::Sender::new(limits);
-        let (urged, answered, attempt) = Default::default();
-        let state = Mutex::new(state);
-        Ok(Self(Arc::new(Shared { state, status, restart_height, file, limits, peers, urged, answered, attempt })))
+        Ok(Self(Arc::new(Shared {
+            state: Mutex::new(state),
+            status,
+            restart_height,
+            file,
+            limits: watch::Sender::new(limits),
+            peers,
+            urged: watch::Sender::default(),
+            answered: watch::Sender::default(),
+            attempt: tokio::sync::Mutex::default(),
+        })))
     }
 
     /// Runs `action` on the state, and passes any change of the address book to the network.
@@ -161,7 +172,8 @@ impl Peering {
         stopping: watch::Receiver<bool>,
     ) -> PeeringTasks {
         network.open_peering(heartbeat::service(self.clone(), network.handle()));
-        let (peering, connector) = (self.clone(), network.connector());
+        let peering = self.clone();
+        let connector = network.connector();
         let worker = tasks::Worker { peering, network: network.handle(), connector, ledger, configuration };
         PeeringTasks(tokio::spawn(crate::supervision::permanent("peering", worker.run(stopping))))
     }

@@ -64,6 +64,7 @@ impl AddressRecord {
             [&key.public_key()[..], &sequence.to_be_bytes(), &text(name), &[addresses.len() as u8]].concat();
         bytes.extend(addresses.iter().flat_map(text));
         bytes.extend(authorization.iter().flat_map(NodeAuthorization::encode));
+
         let signature = key.sign(&message(genesis_hash, &bytes));
         bytes.extend(signature.to_bytes());
         Self { key: key.public_key(), sequence, advertisement, bytes: bytes.into() }
@@ -74,10 +75,12 @@ impl AddressRecord {
         let (body, _) = bytes.split_last_chunk::<SIGNATURE_BYTES>()?;
         let (key, rest) = body.split_first_chunk()?;
         let (sequence, mut rest) = rest.split_first_chunk()?;
+
         let name = read_text(&mut rest, is_node_name)?;
         let count = Some(*rest.split_off_first()?).filter(|count| usize::from(*count) <= ADDRESSES_MAX)?;
         let addresses = (0..count).map(|_| read_text(&mut rest, is_address)).collect::<Option<_>>()?;
         let authorization = if rest.is_empty() { None } else { Some(NodeAuthorization::decode(rest)?) };
+
         let advertisement = Advertisement { name, addresses, authorization };
         Some(Self {
             key: *key,
@@ -92,11 +95,8 @@ impl AddressRecord {
         let is_signed = |(body, signature): (&[u8], &[u8; SIGNATURE_BYTES])| {
             verify(self.key, Signature(*signature), &message(genesis_hash, body))
         };
+        let authorization = self.advertisement.authorization.as_ref();
         self.bytes.split_last_chunk().is_some_and(is_signed)
-            && self
-                .advertisement
-                .authorization
-                .as_ref()
-                .is_none_or(|authorization| authorization.covers(genesis_hash, &self.key))
+            && authorization.is_none_or(|authorization| authorization.covers(genesis_hash, &self.key))
     }
 }

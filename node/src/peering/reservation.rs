@@ -45,13 +45,12 @@ pub(super) fn check_quorum(
     in_conflict: impl Fn(&Key, &Key) -> bool,
 ) -> Result<(), Shortfall> {
     for set in sets.iter().filter(|set| set.iter().any(|(key, _)| key == own)) {
-        let power = |counts: &dyn Fn(&Key) -> bool| -> u128 {
-            set.iter().filter(|(key, _)| counts(key)).map(|(_, power)| u128::from(*power)).sum()
-        };
         let others: Vec<_> = set.iter().copied().filter(|(key, _)| key != own && is_available(key)).collect();
-        let available: u128 = strongest_group(&others, &in_conflict).iter().map(|(_, power)| u128::from(*power)).sum();
-        let total = power(&|_| true);
-        if Thresholds::of(total).can_halt(power(&|key| key == own)) {
+        let available = total_power(&strongest_group(&others, &in_conflict));
+        let own_power = total_power(set.iter().filter(|(key, _)| key == own));
+        let total = total_power(set);
+
+        if Thresholds::of(total).can_halt(own_power) {
             return Err(Shortfall::Always);
         }
         if !Thresholds::of(total).is_quorum(available) {
@@ -59,6 +58,10 @@ pub(super) fn check_quorum(
         }
     }
     Ok(())
+}
+
+fn total_power<'a>(members: impl IntoIterator<Item = &'a (Key, u64)>) -> u128 {
+    members.into_iter().map(|(_, power)| u128::from(*power)).sum()
 }
 
 /// Another node's response to a heartbeat, as far as a reservation needs it.

@@ -1,5 +1,6 @@
 //! Requests a [reservation](super::reservation), for the operator or after SIGTERM.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bizra_proto::v1::maintenance_server::Maintenance;
@@ -8,7 +9,7 @@ use tokio::time::{sleep, timeout};
 use tonic::{Request, Response, Status};
 
 use super::links::{Links, in_conflict};
-use super::reservation::Shortfall;
+use super::reservation::{Answer, Shortfall};
 use super::state::State;
 use super::{Key, Peering};
 use crate::p2p::Throttle;
@@ -47,19 +48,44 @@ fn try_take(state: &mut State, now: Instant) -> Result<(), Shortfall> {
 fn conclude(state: &mut State, requested_at: Instant, now: Instant) -> Result<(), Refusal> {
     state.blocked_by.clear();
     let Err(shortfall) = try_take(state, now) else { return Ok(()) };
+
+    let mut causes = Vec::new();
+    if shortfall == Shortfall::Always {
+        return Err(Refusal { shortfall, causes });
+    }
+
     let links = Links::new(state, now);
-    let obstacle = |key: &Key| {
-        let cause = match (links.availability(key), state.contacts.get(key).and_then(|contact| contact.answer(now))) {
-            (Availability::Available, Some(answer)) if answer.sent_at <= requested_at => "it responds late".to_owned(),
-            (Availability::Available, Some(answer)) if !answer.is_staying => "it also asks to stop".to_owned(),
-            (Availability::Available, _) => links.faults(key).into_iter().next()?,
-            (availability, _) => format!("its state is {}", availability.name()),
-        };
-        Some(((*key, now), format!("{}: {cause}", links.name(key))))
-    };
-    let (blocked_by, causes) = links.keys().filter(|_| shortfall != Shortfall::Always).filter_map(obstacle).unzip();
+    let mut blocked_by = BTreeMap::new();
+    for key in links.keys() {
+        let answer = state.contacts.get(key).and_then(|contact| contact.answer(now));
+        if let Some(cause) = obstacle(&links, key, answer, requested_at) {
+            blocked_by.insert(*key, now);
+            causes.push(format!("{}: {cause}", links.name(key)));
+        }
+    }
     state.blocked_by = blocked_by;
     Err(Refusal { shortfall, causes })
+}
+
+/// Explains why a request cannot count on a validator, or returns `None` if it can.
+fn obstacle(links: &Links<'_>, key: &Key, answer: Option<Answer>, requested_at: Instant) -> Option<String> {
+    let availability = links.availability(key);
+    if availability != Availability::Available {
+        return Some(format!("its state is {}", availability.name()));
+    }
+
+    match answer {
+        Some(answer) if answer.sent_at <= requested_at => Some("it responds late".to_owned()),
+        Some(answer) if !answer.is_staying => Some("it also asks to stop".to_owned()),
+        _ => links.faults(key).into_iter().next(),
+    }
+}
+
+/// True if further responses cannot change the outcome of a request. May take the reservation.
+fn is_decided(state: &mut State, requested_at: Instant) -> bool {
+    let mut answers = state.contacts.values().filter_map(|contact| contact.answer(Instant::now()));
+    let have_all_answered = answers.all(|answer| answer.sent_at > requested_at);
+    have_all_answered || !matches!(try_take(state, Instant::now()), Err(Shortfall::Now { .. }))
 }
 
 impl Peering {
@@ -71,6 +97,7 @@ impl Peering {
             self.with(|state| state.reservation.seize(Instant::now()));
             return Ok(());
         }
+
         let mut answered = self.0.answered.subscribe();
         let requested_at = self.with(|state| {
             let now = Instant::now();
@@ -79,12 +106,9 @@ impl Peering {
         });
         let _requesting = Requesting(self);
         self.0.urged.send_replace(());
-        let is_decided = |state: &mut State| {
-            let mut answers = state.contacts.values().filter_map(|contact| contact.answer(Instant::now()));
-            answers.all(|answer| answer.sent_at > requested_at)
-                || !matches!(try_take(state, Instant::now()), Err(Shortfall::Now { .. }))
-        };
-        let _ = timeout(REQUEST_TIMEOUT, answered.wait_for(|()| self.with(is_decided))).await;
+
+        let decided = answered.wait_for(|()| self.with(|state| is_decided(state, requested_at)));
+        let _ = timeout(REQUEST_TIMEOUT, decided).await;
         self.with(|state| conclude(state, requested_at, Instant::now()))
     }
 
@@ -97,9 +121,11 @@ impl Peering {
                 if warning.allows() {
                     tracing::warn!(seconds, "delaying the shutdown: {refusal}");
                 }
-                sleep(Duration::from_millis((getrandom::u32().unwrap_or(0) % RETRY_MAX_MILLISECONDS).into())).await;
+                let pause_milliseconds = getrandom::u32().unwrap_or(0) % RETRY_MAX_MILLISECONDS;
+                sleep(Duration::from_millis(pause_milliseconds.into())).await;
             }
         };
+
         if timeout(Duration::from_secs(seconds), reserve).await.is_err() {
             tracing::warn!("stopping without a reservation; the chain may halt until a validator returns");
         }

@@ -87,13 +87,15 @@ impl State {
         self.seeds.retain(|address, _| self.settings.seeds.contains(address));
         let mut keys: BTreeSet<Key> = self.membership.members().map(|member| member.consensus_key).collect();
         self.contacts.retain(|key, _| keys.contains(key) || self.book.get(key).is_some());
+
         keys.insert(self.own_key);
         if self.is_in_sync {
             self.remembered.clear();
         } else {
             keys.extend(self.seeds.values().filter_map(|seed| seed.key).chain(self.remembered.iter().copied()));
         }
-        let (owners, is_short_only) = (self.membership.owners.clone(), self.is_short_only());
+        let owners = self.membership.owners.clone();
+        let is_short_only = self.is_short_only();
         self.book.set_admission(Admission { keys, owners, is_short_only }, now_seconds());
 
         let advertisement = self.advertisement();
@@ -131,6 +133,7 @@ impl State {
                 ((own.expiry_seconds <= now_seconds()).then_some("`peering.authorization` has expired"), Some(own))
             }
         };
+
         if let Some(error) = error.filter(|_| error != self.authorization_error) {
             tracing::warn!("{error}; get a new one with `bizra-node validator authorize-node`");
         }
@@ -168,6 +171,7 @@ impl State {
         if !record.is_authentic(self.genesis_hash) {
             return Err(Rejection::Malformed);
         }
+
         if self.copy_warning.allows() {
             let addresses = &record.advertisement.addresses;
             tracing::warn!(
@@ -185,8 +189,9 @@ impl State {
     pub(super) fn learn_all(&mut self, records: &[Bytes]) -> Result<(), Rejection> {
         let mut seen = BTreeSet::new();
         for bytes in records {
-            let record = AddressRecord::decode(bytes).filter(|record| seen.insert(record.key));
-            if record.map(|record| self.learn(record)).is_none_or(|learned| learned == Err(Rejection::Malformed)) {
+            let record = AddressRecord::decode(bytes).ok_or(Rejection::Malformed)?;
+            let is_repeated = !seen.insert(record.key);
+            if is_repeated || self.learn(record) == Err(Rejection::Malformed) {
                 return Err(Rejection::Malformed);
             }
         }

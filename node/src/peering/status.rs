@@ -42,6 +42,7 @@ fn node(state: &State, links: &Links<'_>, excluded: &[Key], key: &Key, now: Inst
     let advertisement = state.book.get(key).map(|record| &record.advertisement);
     let contact = state.contacts.get(key).cloned().unwrap_or_default();
     let availability = contact.availability(now);
+
     let error = match (availability, contact.failure()) {
         (Availability::Available, _) => "",
         (Availability::Stopping, _) => "it is about to stop",
@@ -53,6 +54,7 @@ fn node(state: &State, links: &Links<'_>, excluded: &[Key], key: &Key, now: Inst
         _ if advertisement.is_none() => "no peer has sent its address",
         _ => "it has not responded to a heartbeat",
     };
+
     let owner = member.map(|member| member.owner).or_else(|| Some(advertisement?.authorization.as_ref()?.owner));
     let name = member.map(|member| &member.name).or(advertisement.map(|advertisement| &advertisement.name));
     let mut warnings = links.faults(key);

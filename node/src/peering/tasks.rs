@@ -44,49 +44,65 @@ pub(super) struct Worker {
 
 impl Worker {
     pub(super) async fn run(self, mut stopping: watch::Receiver<bool>) {
-        let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::<Target, AbortHandle>::new());
-        let (warning, mut saved_version) = (Throttle::default(), 0);
+        let mut tasks = JoinSet::new();
+        let mut running = BTreeMap::<Target, AbortHandle>::new();
+        let warning = Throttle::default();
+        let mut saved_version = 0;
         loop {
-            let outcome = self.refresh().await.and(self.save(&mut saved_version).await).and(self.reload_limits().await);
+            // A step runs even if an earlier one has failed.
+            let refreshed = self.refresh().await;
+            let saved = self.save(&mut saved_version).await;
+            let reloaded = self.reload_limits().await;
+            let outcome = refreshed.and(saved).and(reloaded);
             if let Some(error) = outcome.err().filter(|_| warning.allows()) {
                 tracing::warn!("{error}");
             }
+
             let targets = self.targets();
             running.extract_if(.., |target, _| !targets.contains(target)).for_each(|(_, task)| task.abort());
             while tasks.try_join_next().is_some() {}
             for target in targets {
-                running.entry(target.clone()).or_insert_with(|| {
-                    let (peering, connector) = (self.peering.clone(), self.connector.clone());
-                    match target {
-                        Target::Peer(peer, key) => tasks.spawn(crate::supervision::temporary(
-                            "heartbeat",
-                            follow_peer(peering, connector, peer, key),
-                        )),
-                        Target::Seed(address) => tasks.spawn(crate::supervision::temporary(
-                            "seed-peer",
-                            follow_seed(peering, connector, address),
-                        )),
-                    }
-                });
+                running.entry(target.clone()).or_insert_with(|| self.follow(target, &mut tasks));
             }
+
             if tokio::time::timeout(INTERVAL, stopping.wait_for(|stop| *stop)).await.is_ok() {
                 return;
             }
         }
     }
 
+    /// Starts the task that sends heartbeats to a target.
+    fn follow(&self, target: Target, tasks: &mut JoinSet<()>) -> AbortHandle {
+        let peering = self.peering.clone();
+        let connector = self.connector.clone();
+        match target {
+            Target::Peer(peer, key) => {
+                tasks.spawn(crate::supervision::temporary("heartbeat", follow_peer(peering, connector, peer, key)))
+            }
+            Target::Seed(address) => {
+                tasks.spawn(crate::supervision::temporary("seed-peer", follow_seed(peering, connector, address)))
+            }
+        }
+    }
+
     async fn refresh(&self) -> Result<(), String> {
-        let (status, ledger) = (self.peering.0.status.current(), self.ledger.clone());
+        let status = self.peering.0.status.current();
+        let ledger = self.ledger.clone();
         // The ledger learns a restart's validators from the next block, which needs their votes.
         let knows_restart = self.peering.0.restart_height.is_none_or(|height| status.executed_height > height);
-        let (epoch, is_in_sync) = (status.epoch, knows_restart && status.sync_state() == SyncState::InSync);
+        let epoch = status.epoch;
+        let is_in_sync = knows_restart && status.sync_state() == SyncState::InSync;
+
         let settings = self.configuration.borrow().peering.clone().unwrap_or_default();
         let members = settings.members.clone();
         let membership = spawn_blocking(move || Membership::read(&ledger, epoch, &members)).await;
         let membership = membership.map_err(|error| error.to_string())?;
         let membership = membership.map_err(|error| format!("cannot read the validator sets: {error}"))?;
+
         self.peering.with(|state| {
-            (state.membership, state.settings, state.is_in_sync) = (membership, settings, is_in_sync);
+            state.membership = membership;
+            state.settings = settings;
+            state.is_in_sync = is_in_sync;
             state.refresh();
         });
         Ok(())
@@ -106,6 +122,7 @@ impl Worker {
             (version != *saved_version).then(|| (version, state.book.since(0)))
         });
         let Some((version, records)) = changed else { return Ok(()) };
+
         let path = self.peering.0.file.clone();
         let saved = spawn_blocking(move || file::write(&path, &records)).await.map_err(|error| error.to_string())?;
         saved.map_err(|error| format!("cannot save {}: {error}", self.peering.0.file.display()))?;

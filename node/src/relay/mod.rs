@@ -55,8 +55,18 @@ pub struct RelaySetup {
 pub async fn relay(setup: RelaySetup, shutdown: impl Future<Output = ()> + Send) {
     let RelaySetup { pool, ledger, network, connector, mut outgoing } = setup;
     let (events, mut link_events) = mpsc::unbounded_channel();
-    let (runs, links, refreshed_at, warning) = (Runs::default(), HashMap::new(), Instant::now(), Throttle::default());
-    let mut relay = Relay { runs, links, refreshed_at, warning, pool, ledger, network, connector, events };
+    let mut relay = Relay {
+        runs: Runs::default(),
+        links: HashMap::new(),
+        refreshed_at: Instant::now(),
+        warning: Throttle::default(),
+        pool,
+        ledger,
+        network,
+        connector,
+        events,
+    };
+
     let mut turns = tokio::time::interval(TURN_INTERVAL);
     turns.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut shutdown = std::pin::pin!(shutdown);
@@ -123,6 +133,7 @@ impl Relay {
         for id in self.pool.not_pending(self.runs.ids()) {
             self.runs.end(&id, now);
         }
+
         let ledger = self.ledger.clone();
         let set = tokio::task::spawn_blocking(move || ledger.validator_set(None)).await;
         let members = match set {
@@ -130,10 +141,13 @@ impl Relay {
             Ok(Err(error)) => return tracing::error!(%error, "cannot read the validator set"),
             Err(_) => return,
         };
+
         let reached = self.network.peers().into_iter().filter(|peer| peer.connected).filter_map(|peer| peer.public_key);
         let validates = |key: &Key| members.iter().any(|member| member.consensus_key == *key && member.power > 0);
         let validators: Vec<Key> = reached.filter(validates).collect();
-        for key in self.links.extract_if(|key, _| !validators.contains(key)).map(|(key, _)| key).collect::<Vec<_>>() {
+
+        let lost: Vec<Key> = self.links.extract_if(|key, _| !validators.contains(key)).map(|(key, _)| key).collect();
+        for key in lost {
             self.runs.lose(key, now);
         }
         self.runs.set_validators(validators);
@@ -175,6 +189,7 @@ impl Relay {
                 }
             }
         }
+
         // If admission is closed, the node is stopping.
         if !answers.is_empty() {
             let _ = self.pool.on_answers(answers);
@@ -187,8 +202,10 @@ impl Relay {
             let Some(peer) = peer else {
                 return drop(self.events.send((to, LinkEvent::Ended("no peer has this key".to_owned()))));
             };
+
             let (requests, receiver) = mpsc::unbounded_channel();
-            let (connector, events) = (self.connector.clone(), self.events.clone());
+            let connector = self.connector.clone();
+            let events = self.events.clone();
             let task = tokio::spawn(supervision::temporary("relay-stream", async move {
                 let answered = |answers| drop(events.send((to, LinkEvent::Answers(answers))));
                 let reason = run_stream(&connector, peer.id, receiver, answered).await;
@@ -196,6 +213,7 @@ impl Relay {
             }));
             self.links.insert(to, Link { requests, task });
         }
+
         if let Some(link) = self.links.get(&to) {
             // If the stream has ended, its `Ended` event is already queued.
             let _ = link.requests.send(request);

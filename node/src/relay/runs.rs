@@ -23,6 +23,9 @@ const ANSWER_TIME_MAX: Duration = Duration::from_millis(2_500);
 /// If an admitted transaction is not final after this time, it is also sent to the next validator.
 const FINALITY_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The finality timeout of a run doubles with each validator that lets it expire, at most this many times.
+const TIMEOUT_DOUBLINGS_MAX: u32 = 4;
+
 /// A validator holds a transaction for at most this many finality timeouts, even if the run makes some progress.
 const HOLD_TIMEOUTS_MAX: u32 = 5;
 
@@ -32,6 +35,8 @@ const SUSPECT_TIME: Duration = Duration::from_secs(30);
 /// Initial backoff before a run moves to the next validator. It grows with each attempt.
 const PAUSE_FIRST: Duration = Duration::from_millis(25);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// Keeps the factor of the backoff from overflowing.
+const PAUSE_DOUBLINGS_MAX: u32 = 16;
 
 /// A validator, by its consensus key.
 pub(super) type Key = [u8; 32];
@@ -94,7 +99,7 @@ pub(super) struct Runs {
 impl Run {
     fn pause(&mut self, now: Instant) {
         if let Holder::Validator(key, _) = self.holder {
-            let pause = PAUSE_FIRST.saturating_mul(1 << self.failed_attempts.min(16)).min(PAUSE_MAX);
+            let pause = PAUSE_FIRST.saturating_mul(1 << self.failed_attempts.min(PAUSE_DOUBLINGS_MAX)).min(PAUSE_MAX);
             self.holder = Holder::Pause(now + pause);
             self.tried.push(key);
             self.failed_attempts = self.failed_attempts.saturating_add(1);
@@ -104,9 +109,10 @@ impl Run {
     /// Returns the holder if it has not finalized anything, or not the first transaction, for too long.
     fn stalling_holder(&self, now: Instant) -> Option<Key> {
         let Holder::Validator(key, since) = self.holder else { return None };
-        let timeout = FINALITY_TIMEOUT.saturating_mul(1 << self.stalls.min(4));
+        let timeout = FINALITY_TIMEOUT.saturating_mul(1 << self.stalls.min(TIMEOUT_DOUBLINGS_MAX));
         let is_overdue = |first: &InFlight| now >= first.sent + timeout * HOLD_TIMEOUTS_MAX;
-        (now >= since + timeout || self.in_flight.values().next().is_some_and(is_overdue)).then_some(key)
+        let is_stalling = now >= since + timeout || self.in_flight.values().next().is_some_and(is_overdue);
+        is_stalling.then_some(key)
     }
 }
 
@@ -149,6 +155,7 @@ impl Runs {
         if let Holder::Validator(key, _) = run.holder {
             self.sends.push((key, outgoing.clone()));
         }
+
         let in_flight =
             InFlight { outgoing, since: now, sent: now, admitted_by: None, rejection: Rejection::Unavailable };
         self.ids.insert(id, (sender, nonce));
@@ -163,13 +170,14 @@ impl Runs {
     pub(super) fn handle_response(&mut self, from: Key, (id, response): (TransactionId, Response), now: Instant) {
         let Some(&(sender, nonce)) = self.ids.get(&id) else { return };
         let Some(run) = self.senders.get_mut(&sender) else { return };
-        let has_it = matches!(run.holder, Holder::Validator(key, _) if key == from);
+        let is_holder = matches!(run.holder, Holder::Validator(key, _) if key == from);
         let Some(in_flight) = run.in_flight.get_mut(&nonce) else { return };
+
         if response == Response::Admitted {
             if in_flight.admitted_by.replace(from).is_none() {
                 self.answers.push((id, Relayed::Admitted));
             }
-        } else if has_it {
+        } else if is_holder {
             match response {
                 Response::Busy => in_flight.rejection = Rejection::Busy,
                 Response::VolumeLow => in_flight.rejection = Rejection::VolumeLow,
@@ -209,7 +217,9 @@ impl Runs {
         run.in_flight.remove(&nonce);
         // The holder is making progress.
         if let Holder::Validator(_, since) = &mut run.holder {
-            (*since, run.failed_attempts, run.stalls) = (now, 0, 0);
+            *since = now;
+            run.failed_attempts = 0;
+            run.stalls = 0;
         }
         if run.in_flight.is_empty() {
             self.senders.remove(&sender);
@@ -227,11 +237,13 @@ impl Runs {
                     .filter(is_late)
                     .map(|in_flight| (in_flight.outgoing.id, Relayed::Abandoned(in_flight.rejection.clone()))),
             );
+
             if let Some(key) = run.stalling_holder(now) {
                 self.suspects.insert(key, now);
                 run.stalls = run.stalls.saturating_add(1);
                 run.pause(now);
             }
+
             if matches!(run.holder, Holder::Pause(until) if now >= until)
                 && let Some(key) = choose(&self.validators, &self.suspects, sender, &mut run.tried, now)
             {
@@ -242,6 +254,7 @@ impl Runs {
                 }
             }
         }
+
         for answer in late {
             self.forget(&answer.0, now);
             self.answers.push(answer);
@@ -261,6 +274,7 @@ fn choose(
     if validators.iter().all(|key| tried.contains(key)) {
         tried.clear();
     }
+
     let is_suspect = |key: &Key| suspects.get(key).is_some_and(|since| now < *since + SUSPECT_TIME);
     let score = |key: &Key| <[u8; 32]>::from(Sha256::new().chain_update(sender.0).chain_update(key).finalize());
     validators.iter().filter(|key| !tried.contains(key)).min_by_key(|key| (is_suspect(key), score(key))).copied()

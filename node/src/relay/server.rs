@@ -44,14 +44,17 @@ impl Relay for RelayService {
 
     async fn submit(&self, request: Request<Streaming<RelayRequest>>) -> Result<Response<Self::SubmitStream>, Status> {
         let (submitter, events) = self.pool.relayed_stream();
-        let (receiving, answering) = (stopped(self.stopping.clone()), stopped(self.stopping.clone()));
+        let receiving = stopped(self.stopping.clone());
+        let answering = stopped(self.stopping.clone());
         tokio::spawn(supervision::per_request(async move {
             tokio::select! {
                 () = receive(request.into_inner(), submitter) => {}
                 () = receiving => {}
             }
         }));
-        Ok(Response::new(Box::pin(answers(events, self.volume.clone(), self.current.clone()).take_until(answering))))
+
+        let responses = answers(events, self.volume.clone(), self.current.clone());
+        Ok(Response::new(Box::pin(responses.take_until(answering))))
     }
 }
 
@@ -75,25 +78,49 @@ fn answers(
     volume: watch::Receiver<VolumeState>,
     current: watch::Receiver<bool>,
 ) -> impl Stream<Item = Result<RelayResponse, Status>> + Send {
-    stream::unfold(Some((events, volume, false, current, None)), |state| async {
-        let (mut events, mut volume, was_low, mut current, was_current) = state?;
+    let responder = Responder { events, volume, current, was_low: false, was_current: None };
+    stream::unfold(Some(responder), |responder| async {
+        let mut responder = responder?;
+        let response = responder.next().await?;
+        // An error ends the stream.
+        let responder = response.is_ok().then_some(responder);
+        Some((response, responder))
+    })
+}
+
+/// Produces the responses of one stream.
+struct Responder {
+    events: StreamEvents,
+    volume: watch::Receiver<VolumeState>,
+    current: watch::Receiver<bool>,
+    /// The flags in the last response.
+    was_low: bool,
+    was_current: Option<bool>,
+}
+
+impl Responder {
+    async fn next(&mut self) -> Option<Result<RelayResponse, Status>> {
+        let Self { events, volume, current, was_low, was_current } = self;
         let admissions = loop {
             let event = tokio::select! {
                 event = events.next() => event?,
-                true = async { volume.wait_for(|state| state.is_low != was_low).await.is_ok() } => break Vec::new(),
-                true = async { current.wait_for(|now| Some(*now) != was_current).await.is_ok() } => break Vec::new(),
+                true = async { volume.wait_for(|state| state.is_low != *was_low).await.is_ok() } => break Vec::new(),
+                true = async { current.wait_for(|now| Some(*now) != *was_current).await.is_ok() } => break Vec::new(),
             };
             match event {
                 Ok(StreamEvent::Admissions(admissions)) => break admissions.into_iter().map(answer).collect(),
                 // The relaying node reads receipts from its own chain.
                 Ok(StreamEvent::Receipts(_)) => {}
-                Err(overflowed) => return Some((Err(Status::resource_exhausted(overflowed.to_string())), None)),
+                Err(overflowed) => return Some(Err(Status::resource_exhausted(overflowed.to_string()))),
             }
         };
-        let (volume_low, is_current) = (volume.borrow().is_low, *current.borrow());
-        let response = RelayResponse { admissions, volume_low, stale: !is_current };
-        Some((Ok(response), Some((events, volume, volume_low, current, Some(is_current)))))
-    })
+
+        let volume_low = volume.borrow().is_low;
+        let is_current = *current.borrow();
+        *was_low = volume_low;
+        *was_current = Some(is_current);
+        Some(Ok(RelayResponse { admissions, volume_low, stale: !is_current }))
+    }
 }
 
 fn answer((_, Admission { id, result }): (u64, Admission)) -> RelayedAdmission {

@@ -55,12 +55,14 @@ pub async fn guard_volumes(VolumeGuard { pool, ledger, network, connector, key, 
             // The validators decide about the transactions that this node relays.
             powers.clear();
         }
+
         let peers = network.peers().into_iter().filter(|peer| peer.connected);
         let peers: HashMap<Key, PeerId> = peers.filter_map(|peer| Some((peer.public_key?, peer.id))).collect();
         reports.retain(|key, _| powers.contains_key(key) && peers.contains_key(key));
         for (key, peer) in peers.into_iter().filter(|(key, _)| powers.contains_key(key)) {
             reports.entry(key).or_insert_with(|| Report::follow(connector.clone(), peer));
         }
+
         let is_low = |member: &Key| match reports.get(member) {
             _ if *member == key => Some(false),
             report => report.map(|report| report.is_low.load(Ordering::Relaxed)),
@@ -77,7 +79,9 @@ pub async fn guard_volumes(VolumeGuard { pool, ledger, network, connector, key, 
 /// True if some validators are low on space, and the chain would halt without them. Each validator is given by its
 /// power and by whether its volume is low, which is unknown if it is not connected.
 fn endangers_quorum(validators: impl Iterator<Item = (u64, Option<bool>)>) -> bool {
-    let (mut total, mut low, mut healthy) = (0_u128, 0, 0_u128);
+    let mut total = 0_u128;
+    let mut low = 0_u128;
+    let mut healthy = 0_u128;
     for (power, is_low) in validators {
         total += u128::from(power);
         match is_low {
@@ -97,7 +101,8 @@ struct Report {
 
 impl Report {
     fn follow(connector: Connector, peer: PeerId) -> Self {
-        let (is_low, mut task) = (Arc::<AtomicBool>::default(), JoinSet::new());
+        let is_low = Arc::<AtomicBool>::default();
+        let mut task = JoinSet::new();
         let reported = Arc::clone(&is_low);
         task.spawn(supervision::temporary("volume-report", async move {
             loop {

@@ -103,7 +103,8 @@ impl RemotePort {
         metrics: Arc<NetworkMetrics>,
     ) -> Result<Self, IdentityError> {
         let (server, certificates) = tls::server()?;
-        let (gate, allow_loopback) = (Arc::clone(&config.gate), config.allow_loopback);
+        let gate = Arc::clone(&config.gate);
+        let allow_loopback = config.allow_loopback;
         Ok(Self { own, directory, metrics, gate, allow_loopback, server, client: tls::client(), certificates })
     }
 
@@ -145,6 +146,7 @@ impl RemotePort {
         if proof.public_key == own_key {
             return Err(Rejection::OwnKey);
         }
+
         self.gate.admit(proof.public_key, record)?;
         let peer = self.directory.holder(proof.public_key).await.ok_or(Rejection::Busy)?;
         let slot = Arc::clone(&peer.connection_slots).try_acquire_owned().map_err(|_| Rejection::Busy)?;
@@ -181,9 +183,11 @@ impl RemotePort {
         address: &str,
         listener: Option<[u8; 32]>,
     ) -> Result<[u8; 32], DialError> {
-        let (chain, own_key) = (self.own.genesis_hash, self.own.key.public_key());
+        let chain = self.own.genesis_hash;
+        let own_key = self.own.key.public_key();
         let proof = self.prove(Role::Dialer, exporter, listener);
         let introduction = Introduction { chain, listener, proof, record: self.gate.own_record() }.encode();
+
         let exchange = async {
             wire::write(stream, &introduction).await?;
             wire::read(stream).await
@@ -191,6 +195,7 @@ impl RemotePort {
         let reply = timeout(ANSWER_TIMEOUT, exchange).await?;
         let reply = reply.map_err(|error| DialError::Connect(address.to_owned(), error))?;
         let proof = wire::decode_reply(&reply).map_err(|why| DialError::Rejected(address.to_owned(), why))?;
+
         let is_proven = listener.is_none_or(|key| key == proof.public_key)
             && with_statement((chain, Role::Listener, exporter), Some(own_key), |statement| proof.shows(statement));
         if !is_proven {

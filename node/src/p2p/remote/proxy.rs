@@ -32,15 +32,18 @@ pub fn decode(bytes: &[u8]) -> io::Result<Option<Header>> {
 
 /// Reads the header, and nothing after it. Returns the client's address.
 pub(in crate::p2p) async fn read(socket: &mut TcpStream) -> io::Result<Option<SocketAddr>> {
-    let (mut buffer, mut consumed) = ([0; HEADER_MAX_BYTES], 0);
+    let mut buffer = [0; HEADER_MAX_BYTES];
+    let mut consumed = 0;
     loop {
         let available = consumed + socket.peek(&mut buffer[consumed..]).await?;
         if available == consumed {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
+
         let header = decode(&buffer[..available])?;
         let end = header.as_ref().map_or(available, |header| header.length);
-        consumed += socket.read_exact(buffer.get_mut(consumed..end).ok_or(io::ErrorKind::InvalidData)?).await?;
+        let unread = buffer.get_mut(consumed..end).ok_or(io::ErrorKind::InvalidData)?;
+        consumed += socket.read_exact(unread).await?;
         if let Some(header) = header {
             return Ok(header.client);
         }
