@@ -85,6 +85,7 @@ impl Listener for ClientListener {
                 let _ = stream.set_nodelay(true);
                 #[cfg(target_os = "linux")]
                 let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_MAX_BYTES);
+
                 let timer = Box::pin(tokio::time::sleep(FIRST_BYTE_TIMEOUT.min(self.idle_timeout)));
                 let idle_timeout = self.idle_timeout;
                 let connection =

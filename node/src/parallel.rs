@@ -35,11 +35,14 @@ struct Workers {
 }
 
 /// Cores that count as busy until this is dropped.
-struct Reservation<'a>(&'a AtomicUsize, usize);
+struct Reservation<'a> {
+    busy: &'a AtomicUsize,
+    cores: usize,
+}
 
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
-        self.0.fetch_sub(self.1, Ordering::Relaxed);
+        self.busy.fetch_sub(self.cores, Ordering::Relaxed);
     }
 }
 
@@ -53,13 +56,14 @@ impl Workers {
     fn reserve(&self, wanted: usize) -> Reservation<'_> {
         let granted = |busy: usize| wanted.min(self.cores.saturating_sub(busy)).max(1);
         let before = self.busy.update(Ordering::Relaxed, Ordering::Relaxed, |busy| busy + granted(busy));
-        Reservation(&self.busy, granted(before))
+        Reservation { busy: &self.busy, cores: granted(before) }
     }
 
     fn map<T: Sync, R: Send>(&self, items: &[T], wanted: usize, work: &(impl Fn(&[T]) -> R + Sync)) -> Vec<R> {
-        let cores = self.reserve(wanted);
-        let pieces = items.chunks(items.len().div_ceil(cores.1).max(1));
+        let reservation = self.reserve(wanted);
+        let pieces = items.chunks(items.len().div_ceil(reservation.cores).max(1));
         let Some(pool) = self.pool.as_ref().filter(|_| pieces.len() > 1) else { return pieces.map(work).collect() };
+
         let mut results: Vec<Option<R>> = pieces.clone().map(|_| None).collect();
         // The scope waits for all pieces, and propagates their panics.
         pool.in_place_scope(|scope| {

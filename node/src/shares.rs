@@ -101,6 +101,7 @@ impl Shares {
         let mut usage = self.usage();
         let held = |account| usage.held.get(&account).copied();
         let free = usage.free.checked_sub(amount)?;
+
         let is_allowed = match held(client.address()) {
             // One large amount must not use up the reserve.
             None => amount <= free + 1,
@@ -109,6 +110,7 @@ impl Shares {
                 client.user().and_then(held).is_none_or(|by_user| by_user + amount <= room / 3)
             }
         };
+
         is_allowed.then(|| {
             usage.free = free;
             client.accounts().for_each(|account| *usage.held.entry(account).or_default() += amount);

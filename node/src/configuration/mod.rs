@@ -157,56 +157,71 @@ pub fn warn_about_ignored_settings(path: &Path) {
     }
 }
 
+fn invalid_field(field: &str, what: String) -> Result<(), ConfigurationError> {
+    Err(ConfigurationError::Field { field: field.to_owned(), what })
+}
+
 fn check(configuration: &Configuration) -> Result<(), ConfigurationError> {
-    let field = |field: &str, what: String| Err(ConfigurationError::Field { field: field.to_owned(), what });
     if !is_node_name(&configuration.node_name) {
-        return field("node_name", node_name_rule(&configuration.node_name));
+        return invalid_field("node_name", node_name_rule(&configuration.node_name));
     }
     if configuration.volume_id.is_empty() {
-        return field("volume_id", "is empty; use the UID of the PVC, or any fixed text".to_owned());
+        return invalid_field("volume_id", "is empty; use the UID of the PVC, or any fixed text".to_owned());
     }
+
     check_listen(configuration)?;
-    if configuration.tls.is_none() && (configuration.peering.is_none() || !configuration.peers.is_empty()) {
-        return field(
+    let needs_certificates = configuration.peering.is_none() || !configuration.peers.is_empty();
+    if needs_certificates && configuration.tls.is_none() {
+        return invalid_field(
             "tls",
             "is missing; only a node with `[peering]` and without `peers` needs no certificates".to_owned(),
         );
     }
     configuration.peering.iter().try_for_each(peering::check)?;
+
     if configuration.retention.archive && configuration.retention.blocks == RetentionConfiguration::FIT.blocks {
-        return field("retention.blocks", "is \"fit\", which prunes; also set `archive = false`".to_owned());
+        return invalid_field("retention.blocks", "is \"fit\", which prunes; also set `archive = false`".to_owned());
     }
     if let Some(origin) = configuration.allowed_origins.iter().find(|origin| !is_origin(origin)) {
-        return field(
+        return invalid_field(
             "allowed_origins",
             format!("lists {origin:?}; use an origin such as `https://wallet.example`, without a path, or `*`"),
         );
     }
     if configuration.sync.serve_bytes_per_second < SERVE_BYTES_MIN {
         let found = configuration.sync.serve_bytes_per_second;
-        return field(
+        return invalid_field(
             "sync.serve_bytes_per_second",
             format!("is {found}; peers that join need at least {SERVE_BYTES_MIN}, a quarter of a chunk"),
         );
     }
+
+    check_peers(configuration)
+}
+
+fn check_peers(configuration: &Configuration) -> Result<(), ConfigurationError> {
     if configuration.peers.len() > PEERS_MAX {
-        return field("peers", format!("lists {} peers; at most {PEERS_MAX} are supported", configuration.peers.len()));
+        return invalid_field(
+            "peers",
+            format!("lists {} peers; at most {PEERS_MAX} are supported", configuration.peers.len()),
+        );
     }
+
     let mut names = BTreeSet::new();
     for (index, peer) in configuration.peers.iter().enumerate() {
         let name = format!("peers[{index}].name");
         if !is_node_name(&peer.name) {
-            return field(&name, node_name_rule(&peer.name));
+            return invalid_field(&name, node_name_rule(&peer.name));
         }
         if peer.name == configuration.node_name {
-            return field(&name, "is this node itself; list only the others".to_owned());
+            return invalid_field(&name, "is this node itself; list only the others".to_owned());
         }
         if !names.insert(&peer.name) {
-            return field(&name, format!("repeats {:?}; list each peer once", peer.name));
+            return invalid_field(&name, format!("repeats {:?}; list each peer once", peer.name));
         }
         if !is_host_and_port(&peer.address) {
             let what = format!("is {:?}; expected host:port, as in demo-v1.demo-nodes:7100", peer.address);
-            return field(&format!("peers[{index}].address"), what);
+            return invalid_field(&format!("peers[{index}].address"), what);
         }
     }
     Ok(())
@@ -231,11 +246,11 @@ fn check_listen(configuration: &Configuration) -> Result<(), ConfigurationError>
     let mut taken: Vec<(&str, SocketAddr)> = Vec::new();
     for (name, address) in listeners(configuration) {
         // A wildcard address conflicts with every other address on the same port.
-        let meet = |other: &SocketAddr| {
+        let conflicts = |other: &SocketAddr| {
             let everywhere = other.ip().is_unspecified() || address.ip().is_unspecified();
             other.port() == address.port() && address.port() != 0 && (everywhere || other.ip() == address.ip())
         };
-        if let Some((other, _)) = taken.iter().find(|(_, other)| meet(other)) {
+        if let Some((other, _)) = taken.iter().find(|(_, other)| conflicts(other)) {
             return Err(ConfigurationError::Field {
                 field: name.to_owned(),
                 what: format!("is {address}, but {other} already uses that port; use a different port for each"),

@@ -29,34 +29,42 @@ pub fn is_dialable(address: IpAddr, allow_loopback: bool) -> bool {
     !is_link_local && !address.is_unspecified() && !address.is_multicast() && (allow_loopback || !address.is_loopback())
 }
 
-pub(super) fn check(peering: &PeeringConfiguration) -> Result<(), ConfigurationError> {
-    let field = |name: &str, what: String| Err(ConfigurationError::Field { field: format!("peering.{name}"), what });
-    for (name, addresses, most) in
-        [("addresses", &peering.addresses, ADDRESSES_MAX), ("seeds", &peering.seeds, SEEDS_MAX)]
-    {
-        if addresses.len() > most {
-            return field(name, format!("has {} entries; at most {most} are supported", addresses.len()));
-        }
-        if let Some(address) = addresses.iter().find(|address| !is_address(address)) {
-            return field(name, format!("lists {address:?}; expected host:port, as in node.example.com:7101"));
-        }
+fn invalid_field(name: &str, what: String) -> Result<(), ConfigurationError> {
+    super::invalid_field(&format!("peering.{name}"), what)
+}
+
+fn check_address_list(name: &str, addresses: &[String], most: usize) -> Result<(), ConfigurationError> {
+    if addresses.len() > most {
+        return invalid_field(name, format!("has {} entries; at most {most} are supported", addresses.len()));
     }
+    if let Some(address) = addresses.iter().find(|address| !is_address(address)) {
+        return invalid_field(name, format!("lists {address:?}; expected host:port, as in node.example.com:7101"));
+    }
+    Ok(())
+}
+
+pub(super) fn check(peering: &PeeringConfiguration) -> Result<(), ConfigurationError> {
+    check_address_list("addresses", &peering.addresses, ADDRESSES_MAX)?;
+    check_address_list("seeds", &peering.seeds, SEEDS_MAX)?;
+
     let mut literals = peering.addresses.iter().filter_map(|address| address.parse::<SocketAddr>().ok());
     if let Some(address) = literals.find(|address| !is_dialable(address.ip(), peering.allow_loopback)) {
         let remedy = "use this node's public address, or set `allow_loopback` if all nodes run on one machine";
-        return field("addresses", format!("lists {address}, to which other nodes do not connect; {remedy}"));
+        return invalid_field("addresses", format!("lists {address}, to which other nodes do not connect; {remedy}"));
     }
+
     for member in &peering.members {
         if let Err(error) = member.parse::<Address>() {
-            return field("members", format!("lists {member:?}: {error}"));
+            return invalid_field("members", format!("lists {member:?}: {error}"));
         }
     }
+
     if peering.authorization.as_deref().is_some_and(|text| NodeAuthorization::parse(text).is_none()) {
-        return field("authorization", "is not the output of `bizra-node validator authorize-node`".to_owned());
+        return invalid_field("authorization", "is not the output of `bizra-node validator authorize-node`".to_owned());
     }
     let authorization_bytes = peering.authorization.as_deref().map_or(0, |text| text.trim().len() / 2);
     if peering.addresses.concat().len() + authorization_bytes > ADVERTISED_MAX_BYTES {
-        return field(
+        return invalid_field(
             "addresses",
             "is too long for an authorization with so many signatures; remove one address".to_owned(),
         );

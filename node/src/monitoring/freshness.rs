@@ -60,17 +60,19 @@ impl FreshnessTracker {
         let is_recent = |since| now.saturating_duration_since(since) < TOLERANCE;
         let lacks = |height: u64| seen.is_downloading_snapshot || height.saturating_sub(seen.executed) > IN_SYNC_BLOCKS;
         let network_height = seen.network_height.max(seen.signals.heartbeat_height);
+
         // The lowest height that more than a third of the power does not exceed.
         let descending = seen.reports.into_iter().map(|(height, power)| (Reverse(height), power));
         let ceiling = Thresholds::of(seen.total_power).reached(descending).map(|height| height.0);
-        let has_source =
-            ceiling.is_some() || (seen.knows_network && seen.signals.upstream_current_at.is_some_and(is_recent));
+        let has_current_upstream = seen.knows_network && seen.signals.upstream_current_at.is_some_and(is_recent);
+        let has_source = ceiling.is_some() || has_current_upstream;
         let target = network_height.max(ceiling.unwrap_or(0));
 
         // The target falls when further reports outweigh a false one.
         self.awaited.take_if(|(height, _)| target.min(*height) <= seen.executed);
         let is_overdue = target > seen.executed && !is_recent(self.awaited.get_or_insert((target, now)).1);
         let is_starting = self.freshness == Freshness::Unspecified && !seen.knows_network && !is_overdue;
+
         self.freshness = match () {
             () if is_starting => Freshness::Unspecified,
             () if !has_source => Freshness::Unconfirmed,
@@ -79,6 +81,7 @@ impl FreshnessTracker {
             () if lacks(network_height) => Freshness::Behind,
             () => Freshness::Unconfirmed,
         };
+
         // Heartbeats overtake blocks, so their height counts only after the tolerance.
         let sync_state = match () {
             () if self.freshness == Freshness::Current && !lacks(seen.network_height) => SyncState::InSync,

@@ -102,10 +102,12 @@ impl StatusGauges {
             Ok((gauge, read))
         };
         let gauges = GAUGES.into_iter().map(gauge).collect::<Result<_, prometheus::Error>>()?;
+
         let help = "1 for the current signing state: Allowed, Locked (until a quorum reports what the key last \
             signed), Fenced (by configuration), Refused (the key is in use elsewhere) or NotAValidator.";
         let signing = IntGaugeVec::new(Opts::new("bizra_signing_state", help), &["state"])?;
         registry.register(Box::new(signing.clone()))?;
+
         let build = bizra_monitoring::version::metric("bizra_build_info")?;
         registry.register(Box::new(build.clone()))?;
         Ok(Self { gauges, signing })

@@ -88,17 +88,20 @@ impl MonitoringEndpoint {
         let listener = socket.try_clone().and_then(TcpListener::from_std).map_err(failed)?;
         let local_address = listener.local_addr().map_err(failed)?;
         let listener = ClientListener::new(listener, "monitoring", connections.clone());
+
         let gauges = StatusGauges::register(&registry)?;
         let stalls = tokio::spawn(supervision::permanent(
             "stall-counter",
             count_stalls(status.clone(), stalled_seconds(&registry)?),
         ));
+
         let router = Router::new()
             .route("/livez", get(livez))
             .route("/readyz", get(readyz))
             .route("/metrics", get(metrics))
             .route("/peers", get(peers))
             .with_state(Shared { registry, status, gauges });
+
         let (stop, mut stopped) = watch::channel(false);
         let task = tokio::spawn(supervision::permanent("monitoring-server", async move {
             let served = axum::serve(listener, router).with_graceful_shutdown(async move {

@@ -109,8 +109,9 @@ impl Expectations {
     fn take(&mut self, trace: TraceId) -> Option<([u8; 8], SystemTime)> {
         let known = self.traces.get_mut(&trace)?;
         known.left -= 1;
-        let (parent, since, is_last) = (known.parent, known.since, known.left == 0);
-        if is_last {
+        let parent = known.parent;
+        let since = known.since;
+        if known.left == 0 {
             self.traces.remove(&trace);
         }
         Some((parent, since))
@@ -130,7 +131,9 @@ impl Traces {
     /// address is unusable, the node runs without tracing.
     pub fn start(
         address: &str,
-        (name, chain_id, public_key): (&str, &str, &[u8; 32]),
+        name: &str,
+        chain_id: &str,
+        public_key: &[u8; 32],
         registry: &Registry,
     ) -> Result<Self, MonitoringError> {
         let channel = match service_endpoint("--traces (BIZRA_TRACES)", address) {
@@ -140,6 +143,7 @@ impl Traces {
                 return Ok(Self::default());
             }
         };
+
         let dropped = dropped_spans(registry)?;
         let resource = [("service.name", "bizra-node"), ("service.instance.id", name), ("bizra.chain.id", chain_id)];
         let resource =
@@ -149,6 +153,7 @@ impl Traces {
             "trace-export",
             send(waiting, TraceServiceClient::new(channel), resource, dropped.clone()),
         ));
+
         let salt = std::array::from_fn(|index| public_key[index]);
         let tracer = Arc::new(Tracer { salt, expected: Mutex::default(), spans, dropped });
         let (blocks, mut executed) = mpsc::channel::<Executed>(BLOCKS_MAX);
@@ -208,6 +213,7 @@ impl Tracer {
             ],
             ..Span::default()
         };
+
         // Release the lock before logging, because request handlers need it.
         let awaited: Vec<_> = {
             let mut expected = self.expected();
@@ -271,13 +277,15 @@ async fn send(
     resource: Resource,
     dropped: IntCounter,
 ) {
-    let (mut spans, mut is_reachable) = (Vec::new(), true);
+    let mut spans = Vec::new();
+    let mut is_reachable = true;
     while waiting.recv_many(&mut spans, BATCH_MAX).await > 0 {
         let count = spans.len() as u64;
         let scope = InstrumentationScope { name: "bizra".to_owned(), ..InstrumentationScope::default() };
         let spans = ScopeSpans { scope: Some(scope), spans: std::mem::take(&mut spans), ..ScopeSpans::default() };
         let spans =
             ResourceSpans { resource: Some(resource.clone()), scope_spans: vec![spans], ..ResourceSpans::default() };
+
         match collector.export(ExportTraceServiceRequest { resource_spans: vec![spans] }).await {
             Ok(_) => is_reachable = true,
             Err(status) => {
@@ -288,6 +296,7 @@ async fn send(
                 }
             }
         }
+
         if count < BATCH_MAX as u64 {
             tokio::time::sleep(COLLECT_TIME).await;
         }
@@ -371,7 +380,7 @@ mod tests {
         let (sender, mut requests) = mpsc::unbounded_channel();
         let server = tonic::transport::Server::builder().add_service(TraceServiceServer::new(Collector(sender)));
         tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-        let traces = Traces::start(&address, ("n0", "demo-1", &[1; 32]), &Registry::new()).unwrap();
+        let traces = Traces::start(&address, "n0", "demo-1", &[1; 32], &Registry::new()).unwrap();
         traces.expect(&parent(1, true), 1);
         traces.expect(&parent(2, false), 1);
         traces.executed(&outcome(&[1, 2, 3]));
@@ -387,7 +396,7 @@ mod tests {
 
     #[tokio::test]
     async fn consensus_waits_neither_for_requests_nor_for_spans() {
-        let traces = Traces::start("http://127.0.0.1:1", ("n0", "demo-1", &[1; 32]), &Registry::new()).unwrap();
+        let traces = Traces::start("http://127.0.0.1:1", "n0", "demo-1", &[1; 32], &Registry::new()).unwrap();
         let (shared, _) = traces.0.clone().unwrap();
         let _request = shared.expected();
         let (done, returned) = std::sync::mpsc::channel();

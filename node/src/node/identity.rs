@@ -39,6 +39,7 @@ impl Identity {
         let signer = SignerFolder::open(&configuration.data_dir, &configuration.volume_id)?;
         signer.pin_genesis(genesis.hash)?;
         LoadedGenesis::keep_copy(&configuration.data_dir, &genesis_file);
+
         let restarts = PinnedRestarts::load(&signer, &genesis)?;
         let chain = ChainId::new(&genesis.genesis.chain_id).ok_or(ConsensusError::ChainId)?;
         refuse_unsigned_in_public(&chain, &listeners(configuration))?;
@@ -117,11 +118,16 @@ impl Telemetry {
             supported_database_format: format::SUPPORTED,
             ..NodeStatus::default()
         });
+
         let registry = Registry::of_process().map_err(|error| metrics_error(&error))?;
         let metrics = Metrics::register(&registry).map_err(|error| metrics_error(&error))?;
-        let names = (configuration.node_name.as_str(), genesis.genesis.chain_id.as_str(), &public_key);
-        let traces = configuration.traces.as_deref().map(|address| Traces::start(address, names, &registry));
+
+        let start_traces = |address| {
+            Traces::start(address, &configuration.node_name, &genesis.genesis.chain_id, &public_key, &registry)
+        };
+        let traces = configuration.traces.as_deref().map(start_traces);
         let traces = traces.transpose()?.unwrap_or_default();
+
         let connections = ConnectionMetrics::new(&registry).map_err(|error| metrics_error(&error))?;
         let listener = listener.map_or_else(|| MonitoringListener::bind(configuration.listen.monitoring), Ok)?;
         let endpoint = MonitoringEndpoint::start(listener, registry.clone(), status.clone(), &connections)?;

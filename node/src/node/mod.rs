@@ -118,7 +118,8 @@ impl Node {
         let tls = load_tls(&configuration, &signer)?;
         let (storage, store) =
             Storage::open(&configuration, &mut identity, backup.as_ref(), metrics.ledger, &supervisor)?;
-        let (data_dir, shutdown) = (configuration.data_dir.clone(), watch::Sender::new(false));
+        let data_dir = configuration.data_dir.clone();
+        let shutdown = watch::Sender::new(false);
         let startup = Startup { configuration, configuration_file, identity, telemetry, tls, storage, shutdown };
         let Startup { identity, storage, .. } = &startup;
 
@@ -153,8 +154,8 @@ impl Node {
         });
         let pool = relaying.pool.clone();
         let gateway = startup.gateway(pool.clone(), event_log, metrics.gateway);
-        let servers =
-            startup.serve(gateway, (admin.as_ref(), ports), peering.as_ref().map(|(peering, _)| peering.clone()));
+        let maintenance = peering.as_ref().map(|(peering, _)| peering.clone());
+        let servers = startup.serve(gateway, admin.as_ref(), ports, maintenance);
         let relays = startup.start_relays(relaying, &upkeep);
         let Startup { shutdown, telemetry: Telemetry { status, .. }, .. } = startup;
         Ok(Self {
@@ -214,6 +215,7 @@ impl Node {
             let node = Self::start_with(configuration.clone(), configuration_file, options.clone()).await?;
             let mut active = node.active.clone();
             let peering = node.peering.as_ref().map(|(peering, _)| peering.clone());
+
             let mut stop_requested = false;
             let until = async {
                 tokio::select! {
@@ -226,6 +228,7 @@ impl Node {
                     peering.wait_until_spared().await;
                 }
             };
+
             node.run_until(until).await?;
             if stop_requested {
                 return Ok(());
@@ -247,12 +250,15 @@ impl Node {
             termination = self.upkeep.volume.exhausted() => volume_full = Some(termination),
             () = self.supervisor.failed() => has_failed = true,
         }
+
         // The pool closes before the connections do. Otherwise the node could report a transaction as admitted, and its
         // client could reconnect and wait for the receipt at a node that has never seen it.
         self.pool.close();
         self.shutdown.send_replace(true);
+
         let Upkeep { backup, backfill, volume, archives } = self.upkeep;
-        let (consensus, threads) = (self.consensus, (backup, backfill, self.pruner, self.preloader, volume, archives));
+        let consensus = self.consensus;
+        let threads = (backup, backfill, self.pruner, self.preloader, volume, archives);
         // Joining waits for the driver's current iteration, which may wait for the disk.
         let ended = tokio::task::spawn_blocking(move || {
             let ended = consensus.stop();
@@ -260,6 +266,7 @@ impl Node {
             ended
         })
         .await;
+
         for server in self.servers {
             if let Ok(Err(error)) = server.await {
                 tracing::warn!(%error, "a server did not stop cleanly");
@@ -273,6 +280,7 @@ impl Node {
         self.network.shutdown().await;
         OptionFuture::from(self.admin.map(AdminEndpoint::shutdown)).await;
         self.monitoring.shutdown().await;
+
         let failure = self.supervisor.failure().filter(|_| has_failed);
         match (ended.unwrap_or(Err(ConsensusError::Panicked)), failure) {
             (Ok(Ended::Stopped) | Err(ConsensusError::Panicked), Some(failure)) => {

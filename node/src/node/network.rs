@@ -40,6 +40,7 @@ impl Peers {
             listen: configuration.listen.peer,
             peers: configuration.peers.clone(),
         };
+
         let limits = peering::Limits::load(configuration_file)?;
         let peering = configuration.peering.clone().map(|settings| {
             Peering::open(PeeringSetup {
@@ -57,6 +58,7 @@ impl Peers {
         });
         let peering = peering.transpose()?;
         peering::register_metrics(&telemetry.registry, peering.as_ref()).map_err(|error| metrics_error(&error))?;
+
         let remote = peering.as_ref().map(Peering::remote_config);
         let mut network = Network::start_with(config, tls.clone(), remote, &telemetry.registry, event_sender).await?;
         let active = network.follow(configuration_file.to_path_buf(), configuration.clone(), FOLLOW_INTERVAL);

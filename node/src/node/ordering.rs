@@ -64,26 +64,31 @@ impl Startup<'_> {
         keys: Arc<KeyCache>,
         metrics: TransactionMetrics,
     ) -> Result<(RelaySetup, mpsc::Receiver<PackedBatch>, KeyPreloader), Termination> {
-        let (identity, status) = (&self.identity, &self.telemetry.status);
-        let (is_appointed, fence) = (identity.is_appointed(), self.fence());
+        let identity = &self.identity;
+        let status = &self.telemetry.status;
+
+        let is_appointed = identity.is_appointed();
+        let fence = self.fence();
         let role = status.follow(move |status| role(status, is_appointed, fence));
         let preloader = KeyPreloader::start(Arc::clone(&keys), role.clone(), &metrics).map_err(ConsensusError::from)?;
-        let protocol = |status: &NodeStatus| Protocol::known(Version(status.protocol_version)).unwrap_or(Protocol::V1);
         let mode = (role, status.follow(protocol));
-        let (restarts, genesis_hash) = (identity.restarts.consensus(), identity.genesis.hash);
+
+        let restarts = identity.restarts.consensus();
+        let genesis_hash = identity.genesis.hash;
         let domains: VoteDomains = Arc::new(move |epoch| restarts.domain(genesis_hash, epoch));
-        let ((consensus, payloads), (relay, outgoing)) =
-            (mpsc::channel(PAYLOADS_WAITING_MAX), mpsc::unbounded_channel());
-        let (ledger, outlets) = (self.storage.ledger(), Outlets { consensus, relay });
+
+        let (consensus, payloads) = mpsc::channel(PAYLOADS_WAITING_MAX);
+        let (relay, outgoing) = mpsc::unbounded_channel();
+        let outlets = Outlets { consensus, relay };
+        let ledger = self.storage.ledger();
         let pool = TransactionPool::start((identity.chain, domains), ledger.clone(), keys, outlets, mode, metrics)?;
         pool.set_volume_low(volume.state().borrow().is_low);
+
         let current = status.follow(|status| status.freshness() == Freshness::Current);
         network.open_relay(relay_endpoint(pool.clone(), volume.state(), current, self.shutdown.subscribe()));
-        Ok((
-            RelaySetup { pool, ledger, network: network.handle(), connector: network.connector(), outgoing },
-            payloads,
-            preloader,
-        ))
+
+        let relaying = RelaySetup { pool, ledger, network: network.handle(), connector: network.connector(), outgoing };
+        Ok((relaying, payloads, preloader))
     }
 
     /// Returns once the blocks that the previous process had executed are executed again.
@@ -105,7 +110,13 @@ impl Startup<'_> {
             metrics,
         } = parts;
         let Self { configuration, identity, telemetry, storage, .. } = self;
-        let (finality, origin, batching, spans) = (pool.clone(), pool.clone(), pool.clone(), telemetry.traces.clone());
+
+        // Each callback owns a handle.
+        let executed_pool = pool.clone();
+        let returned_pool = pool.clone();
+        let aligned_pool = pool.clone();
+        let spans = telemetry.traces.clone();
+
         let setup = ConsensusSetup {
             genesis: Arc::clone(&identity.genesis),
             restarts: identity.restarts.consensus(),
@@ -118,7 +129,7 @@ impl Startup<'_> {
             sender_keys,
             store,
             executed: Box::new(move |outcome: Arc<BlockOutcome>| {
-                finality.on_finalized(&outcome);
+                executed_pool.on_finalized(&outcome);
                 event_writer.applied(outcome.height);
                 spans.executed(&outcome);
             }),
@@ -139,13 +150,17 @@ impl Startup<'_> {
             network: network.clone(),
             events,
             payloads,
-            returned: Box::new(move |payload| origin.on_returned(payload)),
-            aligned: Box::new(move |is_aligned| batching.set_aligned(is_aligned)),
+            returned: Box::new(move |payload| returned_pool.on_returned(payload)),
+            aligned: Box::new(move |is_aligned| aligned_pool.set_aligned(is_aligned)),
             status: telemetry.status.clone(),
             metrics,
         };
         Ok(Consensus::start(setup).await?)
     }
+}
+
+fn protocol(status: &NodeStatus) -> Protocol {
+    Protocol::known(Version(status.protocol_version)).unwrap_or(Protocol::V1)
 }
 
 /// Batches must be signed by a key in the validator set, and a node can join or leave the set while it runs.

@@ -37,10 +37,13 @@ impl Startup<'_> {
         peers: &Peers,
         upkeep: &Upkeep,
     ) -> Result<(Option<AdminEndpoint>, Ports), Termination> {
-        let (listen, status) = (&self.configuration.listen, &self.telemetry.status);
+        let listen = &self.configuration.listen;
+        let status = &self.telemetry.status;
+
         let report_backfill = upkeep.backfill.as_ref().map(Backfill::status_writer);
         let fields = on_demand_fields(self.tls.clone(), self.configuration.data_dir.clone());
-        let (peering_status, measured) = (peers.peering.as_ref().map(Peering::status_reader), upkeep.volume.state());
+        let peering_status = peers.peering.as_ref().map(Peering::status_reader);
+        let measured = upkeep.volume.state();
         status.set_on_demand_fields(move |status| {
             fields(status);
             status.peering = peering_status.as_ref().and_then(|read| read(status));
@@ -49,8 +52,10 @@ impl Startup<'_> {
                 report(status);
             }
         });
+
         let start_admin = |tls| AdminEndpoint::start(listen.admin, tls, status.clone(), Arc::clone(&self.identity.key));
         let admin = OptionFuture::from(self.tls.clone().map(start_admin)).await.transpose()?;
+
         let (grpc, _) = bind("listen.grpc", listen.grpc).await?;
         let (http, _) = bind("listen.http", listen.http).await?;
         Ok((admin, Ports { grpc, http }))
@@ -67,18 +72,21 @@ impl Startup<'_> {
     pub(super) fn serve(
         &self,
         gateway: Gateway,
-        (admin, Ports { grpc, http }): (Option<&AdminEndpoint>, Ports),
+        admin: Option<&AdminEndpoint>,
+        Ports { grpc, http }: Ports,
         peering: Option<Peering>,
     ) -> Vec<JoinHandle<Result<(), GatewayError>>> {
         if let Some(admin) = admin {
             admin.open_ledger(gateway.clone());
             admin.open_maintenance(ShutdownService(peering));
         }
+
         // The operator also queries nodes that are not current, and checks their status itself.
         let gateway = gateway.with_status(self.telemetry.status.clone());
         let ready = self.telemetry.status.follow(|status| readiness(status).is_ok());
         let clients = |listener, port| ClientListener::new(listener, port, self.telemetry.connections.clone());
         let stopped = || stopped(self.shutdown.subscribe());
+
         let grpc = serve_grpc(gateway.clone(), clients(grpc, "grpc"), ready, stopped());
         let http = serve_http(gateway, clients(http, "http"), self.configuration.allowed_origins.clone(), stopped());
         vec![
@@ -98,7 +106,9 @@ impl Startup<'_> {
             key: self.identity.key.public_key(),
             volume: upkeep.volume.state(),
         };
-        let (status, stopping) = (self.telemetry.status.clone(), self.shutdown.subscribe());
+
+        let status = self.telemetry.status.clone();
+        let stopping = self.shutdown.subscribe();
         let upstreams = follow_upstreams(network.clone(), connector.clone(), status, stopping.clone());
         [
             tokio::spawn(supervision::permanent("upstreams", upstreams)),

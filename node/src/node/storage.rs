@@ -22,6 +22,9 @@ use crate::storage::{Database, Space, StorageError};
 use crate::supervision::Supervisor;
 use crate::volume::{VolumeMonitor, require_working_space};
 
+/// With less free space than this multiple of the working space, the node prunes before it starts.
+const PRUNE_FIRST_BELOW_WORKING_SPACES: u64 = 3;
+
 /// Handles to the data on the volume.
 pub(super) struct Storage {
     pub(super) folders: DatabaseFolders,
@@ -44,29 +47,36 @@ impl Storage {
         let data_dir = &configuration.data_dir;
         let folders = DatabaseFolders::new(data_dir);
         let rebuild = |error: StorageError| rebuild_hint(error.into(), data_dir);
-        if backup.is_none() || !configuration.is_archive() || require_working_space(Space::of(data_dir)?).is_err() {
+
+        let may_backfill =
+            backup.is_some() && configuration.is_archive() && require_working_space(Space::of(data_dir)?).is_ok();
+        if !may_backfill {
             folders.remove_backfill()?;
         }
         if configuration.retention.archive {
             // Each start would use up some of the space that pruning needs later.
             require_working_space(Space::of(data_dir)?)?;
         }
+
         folders.settle(&genesis.block())?;
         let has_unfinished_download = folders.joining().exists();
         if configuration.is_archive() {
             // Validators delete the blocks that an archive reports. Other nodes may restart: the quorum can need them.
             folders.require_unmarked().map_err(rebuild)?;
         }
+
         let database = Database::open(&folders.database()).map_err(rebuild)?;
         database.report_damage_to(supervisor);
         let blocks = BlockStore::open(database.clone(), genesis.block()).map_err(rebuild)?;
         restarts.check_blocks(&blocks)?;
         database.preload_accounts().map_err(rebuild)?;
+
         let store = ChainStore::open(blocks.clone(), genesis, restarts.ledger(), Some(metrics))
             .map_err(|error| rebuild_hint(error.into(), data_dir))?;
         // Only the ledger needs the accounts, and a million of them take over 100 MiB.
         Arc::make_mut(genesis).genesis.accounts = Vec::new();
         folders.unmark_corrupt()?;
+
         let is_empty = has_unfinished_download || blocks.finalized().0 == Height(0);
         let snapshots = SnapshotStore::open(&folders.snapshots()).map_err(StorageError::from)?;
         Ok((Self { folders, database, blocks, snapshots, is_empty }, store))
@@ -101,6 +111,7 @@ impl Upkeep {
             network,
             status: status.clone(),
         })?;
+
         let source = BackupSource {
             genesis: Arc::clone(&identity.genesis),
             genesis_file: identity.genesis_file.clone(),
@@ -114,11 +125,14 @@ impl Upkeep {
         let start_backup = |settings| -> Result<BackupService, Termination> {
             let failures =
                 backup::register_metrics(&telemetry.registry, status).map_err(|error| metrics_error(&error))?;
-            let (source, history, status) = (source.clone(), archives.history(), status.clone());
+            let source = source.clone();
+            let history = archives.history();
+            let status = status.clone();
             let setup = BackupSetup { settings, source, is_archive, history, status, failures };
             Ok(BackupService::start(setup).map_err(ConsensusError::from)?)
         };
         let backup = settings.map(start_backup).transpose()?;
+
         let retention = Retention::new(
             configuration.retention,
             archives.history(),
@@ -127,6 +141,7 @@ impl Upkeep {
         )
         .with_downloads(storage.snapshots.clone());
         let volume = watch_volume(&retention, &configuration.data_dir)?;
+
         let backfill = history_bucket.map_or(Ok(None), |bucket| {
             Backfill::start(BackfillSetup {
                 bucket,
@@ -145,10 +160,12 @@ impl Upkeep {
 /// Starts measuring the volume. If it is too full to run and prune at the same time, prunes it first.
 fn watch_volume(retention: &Retention, data_dir: &Path) -> Result<VolumeMonitor, Termination> {
     let space = Space::of(data_dir)?;
-    if space.free_bytes < 3 * space.working_bytes() {
+    if space.free_bytes < PRUNE_FIRST_BELOW_WORKING_SPACES * space.working_bytes() {
         Pruner::catch_up(retention, data_dir)?;
         require_working_space(Space::of(data_dir)?)?;
     }
-    let (database, retention) = (retention.database.clone(), retention.clone());
+
+    let database = retention.database.clone();
+    let retention = retention.clone();
     Ok(VolumeMonitor::start(data_dir.to_owned(), database, move |usage| retention.is_bounded(usage))?)
 }
