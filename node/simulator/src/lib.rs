@@ -102,6 +102,6 @@ pub use leaders::Turns;
 pub use network::{Conditions, Order};
 pub use oracle::Violation;
 pub use random::Random;
-pub use scenario::{Disruption, Scenario};
+pub use scenario::{Disruption, Ending, Scenario};
 pub use schedule::{Schedule, Seats, key_of};
 pub use world::{LIVENESS_BLOCKS, LIVENESS_BOUND, Report, Trace, World};

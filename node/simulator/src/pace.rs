@@ -8,7 +8,7 @@ use crate::campaign::run_scenario;
 use crate::leaders::Turns;
 use crate::network::{Conditions, Order};
 use crate::random::Random;
-use crate::scenario::Scenario;
+use crate::scenario::{Ending, Scenario};
 use crate::schedule::Schedule;
 use crate::world::{LIVENESS_BOUND, Report, Trace};
 
@@ -96,7 +96,7 @@ pub fn scenario(seed: u64, behaviors: &[Behavior]) -> Scenario {
         low_latency_node: Some(adversary),
         honest_from: None,
         liveness_bound: LIVENESS_BOUND,
-        ends_with_reversion: false,
+        ending: Ending::Convergence,
         powers,
     }
 }

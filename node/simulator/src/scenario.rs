@@ -62,6 +62,15 @@ const DISRUPTIONS: [Disruption; 15] = [
     Disruption::Reconnect,
 ];
 
+/// How a run ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// All nodes have caught up.
+    Convergence,
+    /// Some of them are then reverted to snapshots.
+    Reversion,
+}
+
 /// The shortest fault phase of a long run, in virtual milliseconds.
 const LONG_RUN_MIN: u64 = 300_000;
 
@@ -109,8 +118,8 @@ pub struct Scenario {
     pub honest_from: Option<u64>,
     /// The virtual milliseconds after the fault phase within which all pending work must be complete.
     pub liveness_bound: u64,
-    /// Whether some nodes are reverted to snapshots once that work is complete.
-    pub ends_with_reversion: bool,
+    /// What follows once that work is complete.
+    pub ending: Ending,
 }
 
 impl Scenario {
@@ -238,7 +247,7 @@ impl Scenario {
             low_latency_node: None,
             honest_from: None,
             liveness_bound: if remote { 10 * LIVENESS_BOUND } else { LIVENESS_BOUND },
-            ends_with_reversion: true,
+            ending: Ending::Reversion,
         };
 
         // Use a separate generator, so that the other parameters of a seed do not depend on the variant.

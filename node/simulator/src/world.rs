@@ -25,7 +25,7 @@ use crate::payloads::accepts;
 use crate::queue::{Queue, Scheduled};
 use crate::random::{Random, fold, fold_bytes};
 use crate::reversion::Reversion;
-use crate::scenario::Scenario;
+use crate::scenario::{Ending, Scenario};
 use crate::store::Store;
 
 /// The number of slow snapshots per thousand.
@@ -245,7 +245,7 @@ impl World {
         }
 
         let report = self.report(healed_at);
-        if !self.scenario.ends_with_reversion || !report.violations.is_empty() {
+        if self.scenario.ending == Ending::Convergence || !report.violations.is_empty() {
             return report;
         }
         let violations = self.revert_nodes();

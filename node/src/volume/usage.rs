@@ -145,7 +145,7 @@ mod tests {
     #[test]
     fn a_write_that_failed_for_lack_of_space_is_reported_as_a_full_volume_although_space_is_free_again() {
         let reason = |error: StorageError| detect_full_volume(error.into(), Path::new(".")).reason;
-        let error = std::io::Error::from(rustix::io::Errno::NOSPC);
+        let error = std::io::Error::from(Errno::NOSPC);
         assert_eq!(reason(crate::storage::cannot("write", Path::new("a"))(error)), ExitReason::VolumeFull);
         let rocksdb = "IO error: No space left on device: While appending to file: 000012.log";
         assert_eq!(reason(StorageError::Failed(rocksdb.to_owned())), ExitReason::VolumeFull);

@@ -12,7 +12,9 @@ fn p95_without(failed: [usize; 2]) -> f64 {
     let mut devnet = Devnet::make(VALIDATORS as u16, &["--accounts", "20"]);
     (0..VALIDATORS).for_each(|node| devnet.run(node));
     (0..VALIDATORS).for_each(|node| devnet.wait_ready(node));
-    failed.into_iter().for_each(|node| devnet.kill(node));
+    for node in failed {
+        devnet.kill(node);
+    }
 
     let load = |count: &str| {
         let arguments = ["--count", count, "--rate", "20", "--accounts", "20", "--require-all", "--output", "json"];
