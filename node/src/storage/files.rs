@@ -25,7 +25,6 @@ pub struct FilesReport {
 /// Checks the logs of a closed database and reads every entry of every family, which verifies tables, blobs and
 /// segments. Detects any flipped byte that could change the result of a read.
 pub fn check_files(directory: &Path) -> Result<FilesReport, StorageError> {
-    super::logs::require_current(directory)?;
     let manifest = current_manifest(directory)?;
 
     let mut report = FilesReport::default();
@@ -42,8 +41,12 @@ pub fn check_files(directory: &Path) -> Result<FilesReport, StorageError> {
 }
 
 /// Returns the file name in CURRENT, after checking that it names an existing manifest.
-fn current_manifest(directory: &Path) -> Result<String, StorageError> {
+pub(super) fn current_manifest(directory: &Path) -> Result<String, StorageError> {
     let current = directory.join("CURRENT");
+    if !current.exists() {
+        return Err(StorageError::Corrupt(format!("{} is missing", current.display())));
+    }
+
     let contents = std::fs::read(&current).map_err(cannot("read", &current))?;
     let name = std::str::from_utf8(&contents).ok().and_then(|line| line.strip_suffix('\n'));
     let Some(manifest) = name.filter(|name| is_manifest(name)) else {

@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 
 use rocksdb::{DBRecoveryMode, Options};
 
+use super::files::current_manifest;
 use super::log_format::{BLOCK_BYTES, HEADER_BYTES, Header};
 use super::{Database, RECOVERY, StorageError, cannot, failed, torn};
 
@@ -29,11 +30,15 @@ const RECYCLED: [u8; 6] = [5, 6, 7, 8, 11, 131];
 /// log records the number, size and last sequence number of its predecessor, and a difference is corruption. Earlier
 /// releases ignore that record. `track_and_verify_wals_in_manifest` would not help, because it covers only synced logs.
 pub(super) fn options(directory: &Path) -> Result<Options, StorageError> {
-    require_current(directory)?;
+    // Without the file CURRENT, RocksDB would create an empty database and delete the old files.
+    let exists = Database::exists(directory);
+    if exists {
+        current_manifest(directory)?;
+    }
     let logs = check(directory)?;
 
     // That option rejects a database without a log, which is also the result of a crash during its creation.
-    let is_unfinished = logs.is_empty() && directory.join("CURRENT").exists();
+    let is_unfinished = exists && logs.is_empty();
     let tracking = format!("track_and_verify_wals={}", !is_unfinished);
     let mut options = Options::default().get_options_from_string(tracking).map_err(failed)?;
 
@@ -41,15 +46,6 @@ pub(super) fn options(directory: &Path) -> Result<Options, StorageError> {
     let is_torn = torn::is_end_torn(&logs).map_err(cannot("read", directory))?;
     options.set_wal_recovery_mode(if is_torn { DBRecoveryMode::PointInTime } else { RECOVERY });
     Ok(options)
-}
-
-/// Rejects a database that has lost the file `CURRENT`. RocksDB would create an empty one and delete the old files.
-pub(super) fn require_current(directory: &Path) -> Result<(), StorageError> {
-    let current = directory.join("CURRENT");
-    if Database::exists(directory) && !current.exists() {
-        return Err(StorageError::Corrupt(format!("{} is missing", current.display())));
-    }
-    Ok(())
 }
 
 /// Rejects a database that has a recycled record type or has lost its write-ahead log. Reads only record headers.
@@ -182,7 +178,9 @@ mod tests {
     #[test]
     fn a_database_that_lacks_any_one_file_is_refused_unchanged_or_opens_completely() {
         let names = |folder: &Path| -> std::collections::BTreeSet<_> {
-            std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name()).collect()
+            let names = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name());
+            // RocksDB rotates its text log at every start.
+            names.filter(|name| !name.to_string_lossy().starts_with("LOG")).collect()
         };
         // The second start moves the writes into a table.
         let original = database();
