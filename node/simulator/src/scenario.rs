@@ -71,6 +71,9 @@ pub enum Ending {
     Reversion,
 }
 
+/// The longest delay in a local network, in milliseconds.
+pub(crate) const LOCAL_DELAY_MAX: u64 = 3;
+
 /// The shortest fault phase of a long run, in virtual milliseconds.
 const LONG_RUN_MIN: u64 = 300_000;
 
@@ -197,7 +200,7 @@ impl Scenario {
             + if remote {
                 600
             } else if local {
-                3
+                LOCAL_DELAY_MAX
             } else {
                 random.between(1, 60)
             };

@@ -12,11 +12,15 @@ use bizra_simplex::types::{Epoch, Height};
 use crate::faults::Fault;
 use crate::queue::Scheduled;
 use crate::random::Random;
+use crate::scenario::LOCAL_DELAY_MAX;
 use crate::store::{Effects, Store};
 use crate::world::World;
 
 /// The number of checkpoints per thousand that are slow to seal on all nodes.
 const SLOW_SEALS: u64 = 10;
+
+/// The same in short runs on a local network. Only there can a slow seal outlast the checkpoint lag that is allowed (H1).
+const SLOW_SEALS_WITH_SHORT_VIEWS: u64 = 300;
 
 /// The same for one node alone, and for one that never votes.
 const LATE_SEALS: u64 = 10;
@@ -91,7 +95,7 @@ impl World {
         let shared = &mut Random::new(self.scenario.seed ^ (height.0 << 32) ^ 0x5ea1_0000);
         let own = &mut Random::new(self.scenario.seed ^ (height.0 << 32) ^ ((node as u64) << 56));
         let late_seals = if self.scenario.schedule.ever(node) { LATE_SEALS } else { LATE_SEALS_OF_FULL_NODES };
-        let delay = if self.has_faults() && shared.chance(SLOW_SEALS) && self.tolerates_lag(node) {
+        let delay = if self.has_faults() && shared.chance(self.slow_seals()) && self.tolerates_lag(node) {
             self.faults.count(Fault::SlowSeal);
             shared.between(2_000, 8_000)
         } else if self.has_faults() && own.chance(late_seals) {
@@ -104,6 +108,11 @@ impl World {
         };
         let incarnation = self.nodes[node].incarnation;
         self.schedule(delay, Scheduled::Seal { node, incarnation });
+    }
+
+    fn slow_seals(&self) -> u64 {
+        let has_short_views = self.scenario.calm.delay_max <= LOCAL_DELAY_MAX;
+        if has_short_views && !self.scenario.is_long_running() { SLOW_SEALS_WITH_SHORT_VIEWS } else { SLOW_SEALS }
     }
 
     /// Older versions drop validators that still vote when several cut-offs pass. With the shortest epochs, that many
