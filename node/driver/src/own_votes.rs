@@ -1,7 +1,7 @@
 //! Finds out whether this node's key has signed elsewhere (S5), because its volume was reverted or its key was copied.
 //!
-//! A vote with the node's own valid signature that the signing record lacks is proof, whoever delivers it and whenever
-//! it arrives. Every message is searched for such a vote, and the peers are asked for the highest one that they hold.
+//! A vote with the node's own valid signature that the signing record lacks is proof, from any peer and at any time.
+//! Every message is searched for such a vote, and the peers are asked for the highest one that they hold.
 //! No peer can forge this proof against an intact volume: see [`crate::signing_record::SigningRecord::lacks`].
 //!
 //! This cannot detect a signature that no responding peer ever received. Such a signature counts as Byzantine behavior
@@ -15,6 +15,10 @@ use crate::driver::{Destination, Driver, Fence, Halt, NodeIndex, Signing};
 use crate::ports::{Disk, Keys};
 use crate::wire::PeerMessage;
 
+/// The most signature checks that one message can cause here (R4). A well-formed proposal has this many votes of one key:
+/// the leader's, one in the parent's certificate, and two in an equivocation report.
+const CHECKS_PER_MESSAGE_MAX: usize = 4;
+
 impl<D: Disk, K: Keys> Driver<D, K> {
     /// Stops the node if the message proves that its key has signed elsewhere.
     pub(crate) fn check_own_votes(&mut self, message: &PeerMessage) -> Result<(), Halt> {
@@ -22,11 +26,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             return Ok(());
         }
 
-        // An honest peer sends no forged vote, so one signature check for each message is enough.
-        let Some(vote) = self.unrecorded_vote(message) else { return Ok(()) };
-        if !self.keys.has_signed(self.signed_bytes(&vote), vote.signature) {
-            return Ok(());
-        }
+        let is_genuine = |signed: &SignedVote| self.keys.has_signed(self.signed_bytes(signed), signed.signature);
+        let Some(vote) = self.unrecorded_votes(message).into_iter().find(is_genuine) else { return Ok(()) };
 
         // The next process may not reach this peer before it is allowed to sign, so the record keeps the finding.
         for block in self.signer.note_signed_elsewhere(&vote.vote) {
@@ -43,29 +44,30 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
     }
 
-    /// Returns the first vote in the message that claims to be this node's and that the record lacks.
-    fn unrecorded_vote(&self, message: &PeerMessage) -> Option<SignedVote> {
+    /// Returns the votes in the message that claim to be this node's and that the record lacks.
+    fn unrecorded_votes(&self, message: &PeerMessage) -> Vec<SignedVote> {
         match message {
             // This vote may belong to an epoch whose validators the node does not know yet.
-            PeerMessage::HighestVote(_, highest) => highest.filter(|signed| self.signer.record_lacks(&signed.vote)),
-            PeerMessage::Consensus(Message::Vote(vote)) => self.first_unrecorded([*vote]),
-            PeerMessage::Consensus(Message::Certificate(certificate)) => self.first_unrecorded(certificate.votes()),
+            PeerMessage::HighestVote(_, Some(signed)) if self.signer.record_lacks(&signed.vote) => vec![*signed],
+            PeerMessage::Consensus(Message::Vote(vote)) => self.unrecorded_among([*vote]),
+            PeerMessage::Consensus(Message::Certificate(certificate)) => self.unrecorded_among(certificate.votes()),
             PeerMessage::Consensus(Message::Proposal(proposal)) => {
                 let justification = proposal.justification.iter().flat_map(Certificate::votes);
                 let votes = self.own_proposal(proposal).into_iter().chain(justification);
-                self.first_unrecorded(votes.chain(reported_votes(&proposal.block)))
+                self.unrecorded_among(votes.chain(reported_votes(&proposal.block)))
             }
-            PeerMessage::Block(block) => self.first_unrecorded(reported_votes(block)),
+            PeerMessage::Block(block) => self.unrecorded_among(reported_votes(block)),
             PeerMessage::Range(blocks, certificate) => {
-                self.first_unrecorded(certificate.votes().chain(blocks.iter().flat_map(reported_votes)))
+                self.unrecorded_among(certificate.votes().chain(blocks.iter().flat_map(reported_votes)))
             }
-            PeerMessage::Evidence(first, second) => self.first_unrecorded([*first, *second]),
-            _ => None,
+            PeerMessage::Evidence(first, second) => self.unrecorded_among([*first, *second]),
+            _ => Vec::new(),
         }
     }
 
-    fn first_unrecorded(&self, votes: impl IntoIterator<Item = SignedVote>) -> Option<SignedVote> {
-        votes.into_iter().find(|signed| self.names_this_node(signed) && self.signer.record_lacks(&signed.vote))
+    fn unrecorded_among(&self, votes: impl IntoIterator<Item = SignedVote>) -> Vec<SignedVote> {
+        let own = votes.into_iter().filter(|signed| self.names_this_node(signed));
+        own.filter(|signed| self.signer.record_lacks(&signed.vote)).take(CHECKS_PER_MESSAGE_MAX).collect()
     }
 
     fn names_this_node(&self, signed: &SignedVote) -> bool {

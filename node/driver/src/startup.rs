@@ -5,7 +5,7 @@
 //! request is therefore preceded by a request for a nonexistent key that is unique to this start ([`stamp`]). Responses
 //! arrive in request order, so a peer's response counts only after the peer has responded for the stamp.
 //!
-//! The lock decides only when signing may begin. `own_votes` checks the reported votes, whoever sends them.
+//! The lock decides only when signing may begin. `own_votes` checks the reported votes of all peers.
 
 use std::collections::BTreeSet;
 

@@ -26,6 +26,7 @@ fn messages_with_own_vote(signature: Signature) -> Vec<PeerMessage> {
     let own_proposal = Proposal { view: VIEW, parent_view: View(0), justification: None, block, signature };
     let next_proposal = Proposal { view: VIEW.next(), signature: Signature([1; 64]), ..own_proposal.clone() };
     let justified = Proposal { justification: Some(certificate.clone()), ..next_proposal.clone() };
+    let forged_and_justified = Proposal { view: VIEW, ..justified.clone() };
     let accusing = Proposal { block: reporting.clone(), ..next_proposal };
 
     vec![
@@ -34,6 +35,7 @@ fn messages_with_own_vote(signature: Signature) -> Vec<PeerMessage> {
         PeerMessage::Consensus(Message::Certificate(certificate.clone())),
         PeerMessage::Consensus(Message::Proposal(own_proposal)),
         PeerMessage::Consensus(Message::Proposal(justified)),
+        PeerMessage::Consensus(Message::Proposal(forged_and_justified)),
         PeerMessage::Consensus(Message::Proposal(accusing)),
         PeerMessage::Block(reporting),
         PeerMessage::Range(Vec::new(), certificate),
