@@ -319,7 +319,8 @@ ifdef MODE
 	@tests/faults/full.sh $(DIST) --mode $(MODE) $(if $(SIZE),--size $(SIZE)) $(if $(TIMES),--times $(TIMES)) $(if $(RATE),--rate $(RATE))
 else
 	@$(DIST)/bizra-faults soak --node $(DIST)/bizra-node --minutes $(or $(MINUTES),30) $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) \
-		$(if $(RATE),--rate $(RATE)) $(if $(VALIDATORS),--validators $(VALIDATORS)) $(if $(SIGN_LIVE),--sign-live)
+		$(if $(RATE),--rate $(RATE)) $(if $(VALIDATORS),--validators $(VALIDATORS)) $(if $(SIGN_LIVE),--sign-live) \
+		$(if $(KEEP),--keep-blocks $(KEEP)) $(if $(ERA),--epoch-blocks $(ERA))
 endif
 
 .PHONY: flood

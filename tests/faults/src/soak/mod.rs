@@ -23,8 +23,8 @@ use crate::{VALIDATORS, check_interrupt, load, network, write_json};
 use samples::{Gap, POLL_INTERVAL, Pause, Sample, transactions};
 use verdicts::Verdict;
 
-/// Short enough that pruning, which keeps at least three epochs, starts early.
-const PRUNED_EPOCH_BLOCKS: &str = "256";
+/// Short enough that pruning, which keeps at least three eras, starts early.
+const PRUNED_EPOCH_BLOCKS: u64 = 256;
 
 /// How long the test waits for a node without a database.
 const JOIN_TIMEOUT: Duration = Duration::from_mins(5);
@@ -52,9 +52,12 @@ pub(crate) struct SoakArgs {
     /// Number of accounts, which pay each other at random.
     #[arg(long, default_value_t = 1_000_000)]
     accounts: u32,
-    /// Number of blocks to keep; at least three epochs are kept. By default, all blocks are kept.
+    /// Number of blocks to keep; at least three eras are kept. By default, all blocks are kept.
     #[arg(long)]
     keep_blocks: Option<u64>,
+    /// Blocks per era. Defaults to 256 with --keep-blocks, and otherwise to the node's default.
+    #[arg(long)]
+    epoch_blocks: Option<u64>,
     /// First port of the devnet.
     #[arg(long, value_name = "PORT", default_value_t = 27_700)]
     base_port: u16,
@@ -110,11 +113,12 @@ impl SoakArgs {
     }
 
     fn start(&self) -> Devnet {
-        let pruning = |blocks| [format!("--epoch-blocks={PRUNED_EPOCH_BLOCKS}"), format!("--keep-blocks={blocks}")];
+        let epoch_blocks = self.epoch_blocks.or(self.keep_blocks.map(|_| PRUNED_EPOCH_BLOCKS));
         Launcher::new(&self.node)
             .validators(self.validators)
             .args([format!("--accounts={}", self.accounts)])
-            .args(self.keep_blocks.into_iter().flat_map(pruning))
+            .args(epoch_blocks.map(|blocks| format!("--epoch-blocks={blocks}")))
+            .args(self.keep_blocks.map(|blocks| format!("--keep-blocks={blocks}")))
             .base_port(self.base_port)
             .folder(&self.work)
             .start()
