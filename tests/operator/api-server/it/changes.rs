@@ -34,6 +34,15 @@ async fn set_tag(scenario: &Scenario, tag: &str) {
     networks.patch("demo", &PatchParams::default(), &Patch::Merge(patch)).await.unwrap();
 }
 
+async fn wait_for_several_budgets_to_refuse_an_eviction(scenario: &Scenario) {
+    eventually("the rejection is reported", || async {
+        let events = scenario.api::<Event>().list(&ListParams::default()).await.unwrap().items;
+        let refused = events.into_iter().find(|event| event.reason.as_deref() == Some("EvictionRefused"));
+        refused.filter(|event| event.note.as_ref().unwrap().contains("more than one PodDisruptionBudget")).ok_or("none")
+    })
+    .await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_eviction_does_not_affect_a_later_pod_with_the_same_name() {
     let scenario = Scenario::new("evict").await;
@@ -72,12 +81,7 @@ async fn a_rejected_eviction_is_reported_and_retried_soon() {
     budgets.create(&PostParams::default(), &serde_json::from_value(budget).unwrap()).await.unwrap();
     let before = pods(&scenario).await;
     set_tag(&scenario, "next").await;
-    eventually("the rejection is reported", || async {
-        let events = scenario.api::<Event>().list(&ListParams::default()).await.unwrap().items;
-        let refused = events.into_iter().find(|event| event.reason.as_deref() == Some("EvictionRefused"));
-        refused.filter(|event| event.note.as_ref().unwrap().contains("more than one PodDisruptionBudget")).ok_or("none")
-    })
-    .await;
+    wait_for_several_budgets_to_refuse_an_eviction(&scenario).await;
     assert_eq!(pods(&scenario).await, before);
     budgets.delete("of-a-policy", &DeleteParams::default()).await.unwrap();
     scenario.wait_for_condition("demo", condition::UP_TO_DATE, "True", Some("RevisionCurrent")).await;
@@ -113,11 +117,7 @@ async fn an_update_continues_although_other_budgets_left_the_operators_budget_ou
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
 
     set_tag(&scenario, "next").await;
-    eventually("an eviction is rejected", || async {
-        let events = scenario.api::<Event>().list(&ListParams::default()).await.unwrap().items;
-        events.into_iter().find(|event| event.reason.as_deref() == Some("EvictionRefused")).ok_or("none")
-    })
-    .await;
+    wait_for_several_budgets_to_refuse_an_eviction(&scenario).await;
     for name in &others {
         budgets.delete(name, &DeleteParams::default()).await.unwrap();
     }
