@@ -95,7 +95,7 @@ run_in_turn() {
     fi
     [[ ${exclusive:-} != cluster ]] || lock --exclusive 9
     run "$@"
-} 8>>"$locks/machine" 9>>"$locks/cluster"
+} 8>>"$locks/machine" 9>>"$locks/cluster${BIZRA_CLUSTER_NAME:+-$BIZRA_CLUSTER_NAME}"
 
 # earlier_result NAME: prints the exit status and the commit of the step's last run, if that result is still valid.
 earlier_result() {

@@ -24,6 +24,8 @@ esac
 ignored=--include-ignored
 [[ $mode != slow && $mode != pages ]] || ignored=--ignored
 cluster=${CLUSTER:-embedded}
+# The scenarios need five hosts, and a named cluster has one by default.
+[[ -z ${BIZRA_CLUSTER_NAME:-} ]] || export BIZRA_CLUSTER_NODES=5
 bin=${CARGO_TARGET_DIR:-$PWD/target}/debug
 if [[ $mode == alerts ]]; then
     modules=(dashboards alerts)

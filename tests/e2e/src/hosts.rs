@@ -70,7 +70,7 @@ impl Hosts {
 
     /// Cuts a host's network link in both directions. Its processes keep running.
     pub async fn cut_link(&self, host: &str) -> Result<Fault> {
-        let link = format!("bizra-v{}", index(host)?);
+        let link = format!("{}-v{}", link_prefix(), index(host)?);
         let set = |state: &str| ["ip", "link", "set", &link, state].map(str::to_owned).to_vec();
         let fault = Fault { undo: Some(set("up")) };
         run(&set("down")).await?;
@@ -101,6 +101,14 @@ impl Hosts {
             self.exec(host, &[&ctr, "--namespace", "k8s.io", "images", "tag", "--force", from, to]).await?;
         }
         Ok(())
+    }
+}
+
+/// Returns the prefix of the embedded cluster's link names, which contains the name of a named cluster.
+fn link_prefix() -> String {
+    match std::env::var("BIZRA_CLUSTER_NAME") {
+        Ok(name) if !name.is_empty() => format!("bz-{name}"),
+        _ => "bizra".to_owned(),
     }
 }
 
