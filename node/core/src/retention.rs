@@ -7,6 +7,7 @@
 //!
 //! [`bizra_simplex::schedule`] defines the terms *cut-off* and *era*.
 
+mod compaction;
 mod policy;
 
 use std::path::{Path, PathBuf};

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::compaction::Compaction;
 use super::{Bounds, prune};
 use crate::block_store::BlockStore;
 use crate::configuration::RetentionConfiguration;
@@ -30,6 +31,9 @@ pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Pause between steps, so that a large backlog does not fill the disk's queue.
 const STEP_PAUSE: Duration = Duration::from_millis(20);
+
+/// Interval between checks while a compaction runs. It is below [`INTERVAL`], because work is left.
+const COMPACTION_PAUSE: Duration = Duration::from_millis(100);
 
 /// What the archives and backups allow at one moment.
 #[derive(Clone, Copy, Debug)]
@@ -125,11 +129,13 @@ pub(super) struct Pruning {
     round_bytes: Option<u64>,
     /// Estimated bytes that are pruned but still on disk. An earlier process may have left any amount.
     unreclaimed_bytes: u64,
+    /// No round begins while it runs, because the free space does not show yet what the previous one has achieved.
+    compaction: Compaction,
 }
 
 impl Pruning {
     pub(super) fn new(retention: Retention) -> Self {
-        Self { retention, round_bytes: None, unreclaimed_bytes: u64::MAX }
+        Self { retention, round_bytes: None, unreclaimed_bytes: u64::MAX, compaction: Compaction::default() }
     }
 
     /// Does the next piece of work, and returns the pause before the following one: [`INTERVAL`] if nothing is left.
@@ -137,6 +143,11 @@ impl Pruning {
         &mut self,
         measure: impl Fn() -> Result<Usage, StorageError>,
     ) -> Result<Duration, StorageError> {
+        if let Some(Err(error)) = self.compaction.take_result() {
+            self.unreclaimed_bytes = u64::MAX;
+            return Err(error);
+        }
+
         let Retention { configuration, database, blocks, .. } = &self.retention;
         let bounds = Bounds::read(database, blocks)?;
 
@@ -155,7 +166,7 @@ impl Pruning {
         // Restore the compaction filters' horizons after a restart, even if there is nothing new to prune.
         forget_history(database, bounds.oldest, bounds.snapshot_limit)?;
 
-        if self.round_bytes.is_none() {
+        if self.round_bytes.is_none() && !self.compaction.is_running() {
             self.round_bytes = self.retention.round_bytes(measure()?);
         }
         let is_under_pressure = self.round_bytes.is_some_and(|left| left > 0);
@@ -165,6 +176,9 @@ impl Pruning {
         self.round_bytes = self.round_bytes.map(|left| left.saturating_sub(pruned));
         if bounds.next_step() < target {
             return Ok(STEP_PAUSE);
+        }
+        if self.compaction.is_running() {
+            return Ok(COMPACTION_PAUSE);
         }
 
         let is_worthwhile = |usage: Usage| self.unreclaimed_bytes >= usage.space.total_bytes / RECLAIM_DIVISOR;
@@ -177,7 +191,8 @@ impl Pruning {
         tracing::info!(oldest, "the volume is short of space; compacting what was pruned");
         forget_receipts(database, oldest, bounds.snapshot_limit)?;
         database.remove_unneeded_segments()?;
-        database.reclaim()?;
+        let database = database.clone();
+        self.compaction = Compaction::start(move || database.reclaim())?;
         self.round_bytes = None;
         self.unreclaimed_bytes = 0;
         Ok(STEP_PAUSE)

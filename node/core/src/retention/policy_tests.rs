@@ -96,6 +96,41 @@ fn fit_prunes_until_there_is_headroom_and_drops_the_receipts_too() {
 }
 
 #[test]
+fn the_configured_retention_continues_during_a_compaction_but_no_further_round_begins() {
+    let mut chain = chain();
+    let counted = RetentionConfiguration { archive: false, blocks: HEIGHT - 50 };
+    let mut pruning = Pruning::new(retention(&chain, counted, HEIGHT));
+    let (finish, finished) = std::sync::mpsc::channel::<()>();
+    pruning.compaction = Compaction::start(move || finished.recv().or(Ok(()))).unwrap();
+    let mut advance_until = |pause| while pruning.advance(|| Ok(SHORT)).unwrap() < pause {};
+
+    advance_until(COMPACTION_PAUSE);
+    let at_first = oldest(&chain);
+    chain.run_to(HEIGHT + 32);
+    advance_until(COMPACTION_PAUSE);
+    let after_more_blocks = oldest(&chain);
+    drop(finish);
+    assert_eq!((at_first, after_more_blocks), (50, 82));
+
+    advance_until(INTERVAL);
+    assert!(oldest(&chain) >= LIMIT);
+}
+
+#[test]
+fn a_round_does_not_wait_for_its_compaction_and_a_failed_one_is_repeated() {
+    let chain = chain();
+    let mut pruning = Pruning::new(retention(&chain, RetentionConfiguration::FIT, 0));
+    while pruning.advance(|| Ok(SHORT)).unwrap() < INTERVAL {}
+
+    pruning.compaction = Compaction::start(|| Err(StorageError::Failed("no space".to_owned()))).unwrap();
+    while pruning.advance(|| Ok(SHORT)).is_ok() {
+        assert!(pruning.compaction.is_running(), "the failure is reported");
+    }
+    pruning.advance(|| Ok(SHORT)).unwrap();
+    assert!(pruning.compaction.is_running());
+}
+
+#[test]
 fn no_setting_prunes_what_an_archive_still_needs() {
     let chain = chain();
     for configuration in [RetentionConfiguration::FIT, RetentionConfiguration { archive: false, blocks: 1 }] {
