@@ -5,6 +5,7 @@
 
 mod rate;
 mod samples;
+mod space;
 mod verdicts;
 
 use std::path::PathBuf;
@@ -14,6 +15,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
+use bizra_node::storage::Space;
 use bizra_signature_cost::Pace;
 use bizra_test_support::devnet::{Devnet, Launcher, Service};
 use clap::Args;
@@ -21,6 +23,7 @@ use serde_json::{Value, json};
 
 use crate::{VALIDATORS, check_interrupt, load, network, write_json};
 use samples::{Gap, POLL_INTERVAL, Pause, Sample, transactions};
+use space::{Demand, Pruning};
 use verdicts::Verdict;
 
 /// Short enough that pruning, which keeps at least three eras, starts early.
@@ -90,19 +93,27 @@ impl SoakArgs {
             std::fs::remove_dir_all(&self.work).with_context(|| self.work.display().to_string())?;
         }
         crate::sudo::create_folder(&self.work)?;
-        let measured = self.measure(&self.start(), rate, interrupted)?;
+        self.demand(rate).check(Space::of(&self.work)?)?;
+
+        let measured = self.measure(&self.launcher().start(), rate, interrupted)?;
         let mut verdicts = verdicts::of_samples(&measured.samples, &measured.pauses, self.keep_blocks.is_some());
         verdicts.extend(verdicts::of_load(&measured.load));
-        // A single validator has no peer to join.
-        if self.validators > 1 {
-            verdicts.push(verdicts::of_join(self.join()?));
-        }
 
+        // Report before the join, so that its failure cannot lose the measurements.
         println!("\n       {}", verdicts::conditions(&measured.samples));
         for verdict in &verdicts {
             println!("{verdict}");
         }
         write_json(&self.out, &self.json(rate, &measured, &verdicts))?;
+
+        // A single validator has no peer to join.
+        if self.validators > 1 {
+            let verdict = verdicts::of_join(self.join()?);
+            println!("{verdict}");
+            verdicts.push(verdict);
+            write_json(&self.out, &self.json(rate, &measured, &verdicts))?;
+        }
+
         let passed = verdicts.iter().all(|verdict| verdict.good != Some(false));
         if passed {
             let _ = std::fs::remove_dir_all(&self.work);
@@ -112,8 +123,27 @@ impl SoakArgs {
         Ok(passed)
     }
 
-    fn start(&self) -> Devnet {
-        let epoch_blocks = self.epoch_blocks.or(self.keep_blocks.map(|_| PRUNED_EPOCH_BLOCKS));
+    fn pruning(&self) -> Option<Pruning> {
+        let epoch_blocks = self.epoch_blocks.unwrap_or(PRUNED_EPOCH_BLOCKS);
+        self.keep_blocks.map(|keep_blocks| Pruning { keep_blocks, epoch_blocks })
+    }
+
+    fn signs_in_advance(&self) -> bool {
+        self.rate.is_some() && !self.sign_live
+    }
+
+    fn demand(&self, rate: u32) -> Demand {
+        Demand {
+            rate: rate.into(),
+            seconds: self.length().as_secs(),
+            validators: self.validators as u64,
+            signs_in_advance: self.signs_in_advance(),
+            pruning: self.pruning(),
+        }
+    }
+
+    fn launcher(&self) -> Launcher {
+        let epoch_blocks = self.pruning().map(|pruning| pruning.epoch_blocks).or(self.epoch_blocks);
         Launcher::new(&self.node)
             .validators(self.validators)
             .args([format!("--accounts={}", self.accounts)])
@@ -121,7 +151,6 @@ impl SoakArgs {
             .args(self.keep_blocks.map(|blocks| format!("--keep-blocks={blocks}")))
             .base_port(self.base_port)
             .folder(&self.work)
-            .start()
     }
 
     fn measure(&self, devnet: &Devnet, rate: u32, interrupted: &AtomicBool) -> Result<Measured> {
@@ -165,7 +194,7 @@ impl SoakArgs {
         let options = format!("--pattern=random --rate={rate} --accounts={accounts} --duration={seconds}");
         let mut load = load::parse(&network::grpc_ports(devnet), &options)?;
         // Real clients do not sign on the validators' cores.
-        load.sign_into = (self.rate.is_some() && !self.sign_live).then(|| self.work.clone());
+        load.sign_into = self.signs_in_advance().then(|| self.work.clone());
         let runtime = tokio::runtime::Runtime::new()?;
         let wanted = Arc::clone(wanted);
         Ok(std::thread::spawn(move || {
@@ -185,10 +214,11 @@ impl SoakArgs {
             bail!("cannot reset the database: {}", String::from_utf8_lossy(&reset.stderr));
         }
         let started = Instant::now();
-        let devnet = self.start();
+        let devnet = self.launcher().spawn();
         while started.elapsed() < JOIN_TIMEOUT {
             // An idle network produces one block per second.
-            if devnet.height(last).zip(devnet.height(0)).is_some_and(|(joined, first)| joined + 2 >= first) {
+            let heights = devnet.height(last).zip(devnet.height(0));
+            if devnet.is_ready(last) && heights.is_some_and(|(joined, first)| joined + 2 >= first) {
                 return Ok(Some(started.elapsed()));
             }
             std::thread::sleep(POLL_INTERVAL);

@@ -11,6 +11,9 @@ use bizra_proto::ceremony::{GenesisAccount, GenesisFile};
 use super::{CONFIGURATION_FILE, Devnet};
 use crate::{Process, hundred_ports, wait};
 
+/// The file in the scratch directory that has the output of `bizra-node devnet`.
+const LOG_FILE: &str = "devnet.log";
+
 /// The settings of a devnet. By default, it has four validators, free ports and a temporary directory.
 #[derive(Debug)]
 pub struct Launcher {
@@ -98,14 +101,20 @@ impl Launcher {
 
     /// Starts the devnet and waits until every node is ready.
     pub fn start(self) -> Devnet {
-        let (command, mut devnet) = self.finish();
-        let log = devnet.scratch().join("devnet.log");
-        let supervisor = devnet.supervisor.insert(Process::start(&command, &log));
+        let devnet = self.spawn();
+        let log = devnet.scratch().join(LOG_FILE);
         // A probe could reach another devnet that has taken the ports.
         wait("the devnet to be ready", || {
-            assert!(!supervisor.has_ended(), "the devnet has exited");
+            assert!(!devnet.supervisor.as_ref().is_some_and(Process::has_ended), "the devnet has exited");
             fs::read_to_string(&log).ok()?.contains("validators are ready").then_some(())
         });
+        devnet
+    }
+
+    /// Starts the devnet without waiting for its nodes.
+    pub fn spawn(self) -> Devnet {
+        let (command, mut devnet) = self.finish();
+        devnet.supervisor = Some(Process::start(&command, &devnet.scratch().join(LOG_FILE)));
         devnet
     }
 
