@@ -7,7 +7,6 @@
 //!
 //! [`bizra_simplex::schedule`] defines the terms *cut-off* and *era*.
 
-mod compaction;
 mod policy;
 
 use std::path::{Path, PathBuf};
@@ -23,8 +22,8 @@ use crate::state::{LedgerReader, forget_history, prune_ledger};
 use crate::storage::{Database, StorageError};
 use crate::util::background::Periodic;
 use crate::volume::Usage;
-pub use policy::Retention;
 use policy::{INTERVAL, Pruning};
+pub use policy::{MARGIN_DIVISOR, Retention};
 
 /// Blocks removed in one write: about as much as consensus writes in a few seconds.
 const BLOCKS_PER_STEP: u64 = 64;
@@ -32,6 +31,9 @@ const BLOCKS_PER_STEP: u64 = 64;
 /// Minimum eras kept, counted in scheduled cut-offs below the last one. A joining node uses a snapshot that is up to two
 /// of them old, and may need another era to fetch it.
 const ERAS_MIN: u64 = 3;
+
+/// The eras that a node holds at most if it prunes all that it may: the minimum, and the era in progress.
+pub const KEPT_ERAS_MAX: u64 = ERAS_MIN + 1;
 
 /// Minimum blocks kept. Key proofs and checkpoint recomputation look back 116 blocks, from a height that a crash may
 /// roll back by 32.
@@ -100,7 +102,7 @@ impl Bounds {
         let totals = reader.totals()?;
         let epoch_blocks = reader.parameters()?.epoch_blocks;
 
-        let by_cutoff = totals.next_cutoff.saturating_sub((ERAS_MIN + 1).saturating_mul(epoch_blocks));
+        let by_cutoff = totals.next_cutoff.saturating_sub(KEPT_ERAS_MAX.saturating_mul(epoch_blocks));
         // An epoch that cannot end for a long time still needs the snapshot before it.
         let era = blocks.era(Schedule { epoch_blocks })?;
         let by_consensus = era.saturating_sub(ERAS_MIN - 1).saturating_mul(epoch_blocks);

@@ -3,21 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::compaction::Compaction;
 use super::{Bounds, prune};
 use crate::block_store::BlockStore;
 use crate::configuration::RetentionConfiguration;
 use crate::history::History;
 use crate::snapshot::SnapshotStore;
 use crate::state::{forget_history, forget_receipts};
-use crate::storage::{Database, StorageError};
+use crate::storage::{Database, Job, StorageError};
 use crate::volume::Usage;
 
 /// With `fit`, pruning begins when the headroom falls below this share of the volume.
 const FIT_MARGIN_DIVISOR: u64 = 16;
 
-/// The same without `fit`. It is less than the headroom at which the operator expands a volume, so expansion comes first.
-const MARGIN_DIVISOR: u64 = 32;
+/// Without `fit`, compaction begins when the headroom falls below this share of the volume. It is less than the headroom
+/// at which the operator expands a volume, so expansion comes first.
+pub const MARGIN_DIVISOR: u64 = 32;
 
 /// The share of the volume that is freed in addition to the shortfall. Each round rewrites the retained tables, so
 /// smaller rounds would cost more.
@@ -88,6 +88,22 @@ impl Retention {
         self.configuration == RetentionConfiguration::FIT
     }
 
+    /// The height below which the configuration asks to prune, within what the archives and backups allow.
+    fn configured_target(
+        &self,
+        bounds: &Bounds,
+        measure: impl Fn() -> Result<Usage, StorageError>,
+    ) -> Result<u64, StorageError> {
+        if self.configuration.archive {
+            return Ok(0);
+        }
+
+        let Archived { prunable_height, backed_up_height, .. } = (self.archived)();
+        let target = bounds.target(self.configuration.blocks).min(prunable_height);
+        let waits_for_backup = target > backed_up_height && has_room_for_backup(measure()?);
+        Ok(if waits_for_backup { backed_up_height } else { target })
+    }
+
     /// The highest height below which blocks may be pruned under disk pressure.
     fn pressure_limit(&self, bounds: &Bounds) -> u64 {
         let archived = (self.archived)();
@@ -129,13 +145,14 @@ pub(super) struct Pruning {
     round_bytes: Option<u64>,
     /// Estimated bytes that are pruned but still on disk. An earlier process may have left any amount.
     unreclaimed_bytes: u64,
-    /// No round begins while it runs, because the free space does not show yet what the previous one has achieved.
-    compaction: Compaction,
+    /// It rewrites all retained receipts at low priority, which can take many minutes on a busy node. The configured
+    /// retention continues meanwhile. No round begins, because the free space does not show yet what the last one achieved.
+    compaction: Job,
 }
 
 impl Pruning {
     pub(super) fn new(retention: Retention) -> Self {
-        Self { retention, round_bytes: None, unreclaimed_bytes: u64::MAX, compaction: Compaction::default() }
+        Self { retention, round_bytes: None, unreclaimed_bytes: u64::MAX, compaction: Job::default() }
     }
 
     /// Does the next piece of work, and returns the pause before the following one: [`INTERVAL`] if nothing is left.
@@ -143,7 +160,7 @@ impl Pruning {
         &mut self,
         measure: impl Fn() -> Result<Usage, StorageError>,
     ) -> Result<Duration, StorageError> {
-        if let Some(Err(error)) = self.compaction.take_result() {
+        if let Err(error) = self.compaction.poll() {
             self.unreclaimed_bytes = u64::MAX;
             return Err(error);
         }
@@ -151,13 +168,7 @@ impl Pruning {
         let Retention { configuration, database, blocks, .. } = &self.retention;
         let bounds = Bounds::read(database, blocks)?;
 
-        let asked = if configuration.archive { 0 } else { bounds.target(configuration.blocks) };
-        let Archived { prunable_height, backed_up_height, .. } = (self.retention.archived)();
-        let mut asked = asked.min(prunable_height);
-        if asked > backed_up_height && has_room_for_backup(measure()?) {
-            asked = backed_up_height;
-        }
-
+        let asked = self.retention.configured_target(&bounds, &measure)?;
         let allowed = self.retention.pressure_limit(&bounds);
         if configuration.archive && allowed == 0 {
             return Ok(INTERVAL);
@@ -166,7 +177,7 @@ impl Pruning {
         // Restore the compaction filters' horizons after a restart, even if there is nothing new to prune.
         forget_history(database, bounds.oldest, bounds.snapshot_limit)?;
 
-        if self.round_bytes.is_none() && !self.compaction.is_running() {
+        if self.round_bytes.is_none() && !self.compaction.is_pending() {
             self.round_bytes = self.retention.round_bytes(measure()?);
         }
         let is_under_pressure = self.round_bytes.is_some_and(|left| left > 0);
@@ -177,22 +188,32 @@ impl Pruning {
         if bounds.next_step() < target {
             return Ok(STEP_PAUSE);
         }
-        if self.compaction.is_running() {
+        if self.compaction.is_pending() {
             return Ok(COMPACTION_PAUSE);
         }
 
+        self.end_round(bounds.oldest.max(target), bounds.snapshot_limit, measure)
+    }
+
+    /// Ends the current round, if any, and starts a compaction of everything below `oldest` if that frees enough.
+    fn end_round(
+        &mut self,
+        oldest: u64,
+        snapshot_limit: u64,
+        measure: impl Fn() -> Result<Usage, StorageError>,
+    ) -> Result<Duration, StorageError> {
         let is_worthwhile = |usage: Usage| self.unreclaimed_bytes >= usage.space.total_bytes / RECLAIM_DIVISOR;
-        let oldest = bounds.oldest.max(target);
         if self.round_bytes.is_none() || oldest == 0 || !is_worthwhile(measure()?) {
             self.round_bytes = None;
             return Ok(INTERVAL);
         }
 
         tracing::info!(oldest, "the volume is short of space; compacting what was pruned");
-        forget_receipts(database, oldest, bounds.snapshot_limit)?;
+        let database = self.retention.database.clone();
+        forget_receipts(&database, oldest, snapshot_limit)?;
         database.remove_unneeded_segments()?;
-        let database = database.clone();
-        self.compaction = Compaction::start(move || database.reclaim())?;
+        self.compaction = Job::start("compaction", move || database.reclaim())?;
+
         self.round_bytes = None;
         self.unreclaimed_bytes = 0;
         Ok(STEP_PAUSE)

@@ -101,7 +101,7 @@ fn the_configured_retention_continues_during_a_compaction_but_no_further_round_b
     let counted = RetentionConfiguration { archive: false, blocks: HEIGHT - 50 };
     let mut pruning = Pruning::new(retention(&chain, counted, HEIGHT));
     let (finish, finished) = std::sync::mpsc::channel::<()>();
-    pruning.compaction = Compaction::start(move || finished.recv().or(Ok(()))).unwrap();
+    pruning.compaction = Job::start("compaction", move || finished.recv().or(Ok(()))).unwrap();
     let mut advance_until = |pause| while pruning.advance(|| Ok(SHORT)).unwrap() < pause {};
 
     advance_until(COMPACTION_PAUSE);
@@ -122,12 +122,12 @@ fn a_round_does_not_wait_for_its_compaction_and_a_failed_one_is_repeated() {
     let mut pruning = Pruning::new(retention(&chain, RetentionConfiguration::FIT, 0));
     while pruning.advance(|| Ok(SHORT)).unwrap() < INTERVAL {}
 
-    pruning.compaction = Compaction::start(|| Err(StorageError::Failed("no space".to_owned()))).unwrap();
+    pruning.compaction = Job::start("compaction", || Err(StorageError::Failed("no space".to_owned()))).unwrap();
     while pruning.advance(|| Ok(SHORT)).is_ok() {
-        assert!(pruning.compaction.is_running(), "the failure is reported");
+        assert!(pruning.compaction.is_pending(), "the failure is reported");
     }
     pruning.advance(|| Ok(SHORT)).unwrap();
-    assert!(pruning.compaction.is_running());
+    assert!(pruning.compaction.is_pending());
 }
 
 #[test]

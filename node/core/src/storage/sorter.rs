@@ -1,23 +1,19 @@
 //! Builds table files on a background thread that votes do not wait for (ADR 0035).
 
 use std::path::Path;
-use std::thread::JoinHandle;
 
 use parking_lot::Mutex;
 use rocksdb::{IngestExternalFileOptions, Options, SstFileWriter};
 
 use super::engine::Engine;
-use super::{COMPRESSION, Family, StorageError, cannot, family_named};
-use crate::supervision;
+use super::{COMPRESSION, Family, Job, StorageError, cannot, family_named};
 
 /// Maximum backlog, in multiples of the amount sorted at once. Beyond it, writes wait for the thread.
 const BACKLOG_MAX: usize = 8;
 
-type Thread = JoinHandle<Result<(), StorageError>>;
-
 /// Ensures that only one sort runs at a time.
 #[derive(Default)]
-pub(super) struct Sorter(Mutex<Option<Thread>>);
+pub(super) struct Sorter(Mutex<Job>);
 
 impl Sorter {
     /// Starts a sort unless the previous one is still running. `backlog` is the unsorted data in multiples of the
@@ -28,39 +24,26 @@ impl Sorter {
         sort: impl FnOnce() -> Result<(), StorageError> + Send + 'static,
     ) -> Result<(), StorageError> {
         let mut last = self.0.lock();
-        let is_running = last.as_ref().is_some_and(|thread| !thread.is_finished());
-        if is_running && backlog < BACKLOG_MAX {
+        last.poll()?;
+        if last.is_pending() && backlog < BACKLOG_MAX {
             return Ok(());
         }
-        finish(&mut last)?;
+        last.wait()?;
 
-        let thread = supervision::temporary_thread("sorter", move || {
+        *last = Job::start("sorter", move || {
             crate::util::background::yield_here();
             // The next sort returns this error, but on an idle chain that may be much later.
             sort().inspect_err(|error| tracing::error!(%error, "cannot sort data into a table"))
-        });
-        *last = Some(thread.map_err(|error| StorageError::Failed(format!("cannot start a thread: {error}")))?);
+        })?;
         Ok(())
     }
 
     /// Sorts on the calling thread, after the last sort has ended.
     pub(super) fn now(&self, sort: impl FnOnce() -> Result<(), StorageError>) -> Result<(), StorageError> {
         let mut last = self.0.lock();
-        finish(&mut last)?;
+        last.wait()?;
         sort()
     }
-}
-
-impl Drop for Sorter {
-    fn drop(&mut self) {
-        // The database must be closed before it is opened again. A failed sort is repeated after that.
-        let _ = finish(&mut self.0.lock());
-    }
-}
-
-fn finish(last: &mut Option<Thread>) -> Result<(), StorageError> {
-    let Some(thread) = last.take() else { return Ok(()) };
-    thread.join().unwrap_or_else(|_| Err(StorageError::Failed("the table sorter thread panicked".to_owned())))
 }
 
 /// Writes ascending entries to the table file `name` and ingests it into a family. There must be at least one entry,

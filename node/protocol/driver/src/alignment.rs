@@ -13,7 +13,7 @@ use bizra_simplex::types::Millis;
 pub const TICK_MILLISECONDS: u64 = 60;
 
 /// The default of [`crate::Settings::aligned_from_bytes`]: about 60 transfers per second. A client that waits for each
-/// payment stays below it.
+/// payment stays below it, unless its transactions exceed about 450 bytes.
 pub const ALIGNED_FROM_BYTES: usize = 16 << 10;
 
 /// The period over which the load is measured, in milliseconds.

@@ -3,6 +3,7 @@
 //! A node that is short of space compacts its tables and then rejects transfers, which spoils the measurement.
 
 use anyhow::{Result, ensure};
+use bizra_node::retention::{KEPT_ERAS_MAX, MARGIN_DIVISOR};
 use bizra_node::storage::Space;
 
 /// The space of a transfer on one validator, and what its receipt and history still take after its block is pruned.
@@ -14,12 +15,6 @@ const SIGNED_BYTES: u64 = 272;
 
 /// A node's reserve, with its snapshots and logs.
 const RESERVE_BYTES: u64 = 4 << 30;
-
-/// A node compacts once less than this share of the volume is free above its reserve.
-const MARGIN_DIVISOR: u64 = 32;
-
-/// A node that prunes holds up to this many eras.
-const KEPT_ERAS_MAX: u64 = 4;
 
 /// The block rate under load.
 const BLOCKS_PER_SECOND: u64 = 16;

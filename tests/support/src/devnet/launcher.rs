@@ -105,7 +105,7 @@ impl Launcher {
         let log = devnet.scratch().join(LOG_FILE);
         // A probe could reach another devnet that has taken the ports.
         wait("the devnet to be ready", || {
-            assert!(!devnet.supervisor.as_ref().is_some_and(Process::has_ended), "the devnet has exited");
+            devnet.assert_running();
             fs::read_to_string(&log).ok()?.contains("validators are ready").then_some(())
         });
         devnet

@@ -9,7 +9,7 @@ use bizra_proto::exit::Termination;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, WaitIdStatus, kill_process, waitid};
 
 use super::{CONFIGURATION_FILE, Devnet};
-use crate::{HANG_TIMEOUT, KillOnDrop, print_log_on_failure, proc, thread_states};
+use crate::{HANG_TIMEOUT, KillOnDrop, Process, print_log_on_failure, proc, thread_states};
 
 const TERMINATION_FILE: &str = "termination.json";
 
@@ -164,6 +164,11 @@ impl Devnet {
     /// Returns the process ID of `bizra-node devnet`.
     pub fn supervisor_pid(&self) -> u32 {
         self.supervisor.as_ref().expect("the devnet was only created").pid()
+    }
+
+    /// Panics if `bizra-node devnet` was started and has ended.
+    pub(super) fn assert_running(&self) {
+        assert!(!self.supervisor.as_ref().is_some_and(Process::has_ended), "the devnet has exited");
     }
 
     fn find_pid(&self, node: usize) -> Option<u32> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::{Devnet, Service};
-use crate::{Metrics, Process, http, wait, wait_for_count};
+use crate::{Metrics, http, wait, wait_for_count};
 
 /// The preload of keys starts within a second of readiness, and its metric changes several times per second.
 const PRELOAD_POLL_INTERVAL: Duration = Duration::from_millis(1_500);
@@ -69,7 +69,7 @@ impl Devnet {
     /// Waits until a node is ready.
     pub fn wait_ready(&self, node: usize) {
         wait(&format!("{} to be ready", self.name(node)), || {
-            assert!(!self.supervisor.as_ref().is_some_and(Process::has_ended), "the devnet has exited");
+            self.assert_running();
             self.is_ready(node).then_some(())
         });
     }
