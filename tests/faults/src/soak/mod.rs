@@ -87,8 +87,12 @@ struct Measured {
 impl SoakArgs {
     /// Runs the soak. Returns `true` if no check failed.
     pub(crate) fn run(&self, interrupted: &Arc<AtomicBool>) -> Result<bool> {
-        let rate = self.rate.map_or_else(|| rate::usual(self.validators), Ok)?;
-        println!("{rate} transfers per second");
+        let check_microseconds = bizra_signature_cost::measure().map_err(anyhow::Error::msg)?.node;
+        let usual_rate = rate::usual(self.validators, check_microseconds);
+        let rate = self.rate.unwrap_or(usual_rate);
+        println!("a signature check takes {check_microseconds:.1} µs, which suits {usual_rate} transfers per second");
+        println!("offering {rate} transfers per second");
+
         if self.work.exists() {
             std::fs::remove_dir_all(&self.work).with_context(|| self.work.display().to_string())?;
         }

@@ -3,8 +3,6 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
-
 use super::samples::Sample;
 
 /// Share of all CPUs, in thousandths, that the validators' bare signature checks use at the default rate. This gives
@@ -15,12 +13,11 @@ const CHECKS_PER_MILLE: u128 = 172;
 const PACE_SAMPLES: usize = 30;
 
 /// Returns the rate that [`CHECKS_PER_MILLE`] gives on this machine, rounded down to a multiple of 100.
-pub(super) fn usual(validators: usize) -> Result<u32> {
-    let microseconds = bizra_signature_cost::measure().map_err(anyhow::Error::msg)?.node;
-    let check = Duration::from_secs_f64(microseconds / 1e6).as_nanos();
+pub(super) fn usual(validators: usize, check_microseconds: f64) -> u32 {
+    let check = Duration::from_secs_f64(check_microseconds / 1e6).as_nanos();
     let processors = std::thread::available_parallelism().map_or(1, std::num::NonZero::get) as u128;
     let checks = CHECKS_PER_MILLE * processors * 1_000_000 / check.max(1);
-    Ok((checks / validators as u128 / 100 * 100).max(100) as u32)
+    (checks / validators as u128 / 100 * 100).max(100) as u32
 }
 
 /// Returns the initial rate, reduced by the factor by which signature checks have slowed since the start.

@@ -59,7 +59,7 @@ pub(super) fn conditions(samples: &[Sample]) -> String {
     checks.sort_by(f64::total_cmp);
     let check = checks.get(checks.len() / 2).copied().unwrap_or_default();
     let growth = disk_growth(settled(samples));
-    format!("a signature check took {check:.1} µs (median); a database grew by {growth:.0} bytes per transaction")
+    format!("the speed probe took {check:.1} µs (median); a database grew by {growth:.0} bytes per transaction")
 }
 
 /// The samples after the warm-up.
