@@ -163,7 +163,7 @@ pub(super) fn evaluate(network: &Network, nodes: &[Node], operator: &Operator) -
         troubles.push(problem);
         verdict = verdict.max(Verdict::Trouble);
     }
-    for type_ in [condition::STALLED, condition::JAILED_VALIDATOR, condition::PAUSED] {
+    for type_ in [condition::STALLED, condition::DEGRADED, condition::JAILED_VALIDATOR, condition::PAUSED] {
         if let Some(condition) = find(&status.conditions, type_).filter(|condition| condition.status == "True") {
             troubles.push(format!("{type_}: {}", condition.message));
             verdict = verdict.max(if type_ == condition::PAUSED { Verdict::Well } else { Verdict::Trouble });
@@ -476,20 +476,31 @@ bizra_member_stored_bytes_total{owner="b"} 1048576"#;
         assert!(shown(Admission::Stake, "Stake", "True").ends_with("; set spec.admission to Approval"));
     }
 
-    #[test]
-    fn a_soak_is_shown_with_its_end_but_is_not_a_fault() {
+    /// Four healthy validators of a Network that has this condition.
+    fn with_condition(type_: &str, status: &str, reason: &str, message: &str) -> NetworkHealth {
         let nodes: Vec<Node> =
             (0..4).map(|index| Node { object: fixtures::node(index), samples: Ok([sample(41), sample(42)]) }).collect();
-        let soaking = serde_json::json!({
-            "type": "UpToDate", "status": "False", "reason": "Soaking", "message": "until noon",
+        let condition = serde_json::json!({
+            "type": type_, "status": status, "reason": reason, "message": message,
             "lastTransitionTime": fixtures::now(),
         });
         let mut network = fixtures::network("demo-1");
-        network.status = Some(serde_json::from_value(serde_json::json!({"conditions": [soaking]})).unwrap());
+        network.status = Some(serde_json::from_value(serde_json::json!({"conditions": [condition]})).unwrap());
+        evaluate(&network, &nodes, &Operator::Leading)
+    }
 
-        let health = evaluate(&network, &nodes, &Operator::Leading);
+    #[test]
+    fn a_soak_is_shown_with_its_end_but_is_not_a_fault() {
+        let health = with_condition("UpToDate", "False", "Soaking", "until noon");
         assert_eq!(health.verdict, Verdict::Well);
         assert_eq!(health.troubles, ["an update is in progress (Soaking): until noon"]);
+    }
+
+    #[test]
+    fn a_degraded_network_is_unhealthy_although_every_node_is_in_sync() {
+        let health = with_condition("Degraded", "True", "NoClientEndpoint", "no client can use Service demo-api");
+        assert_eq!(health.verdict, Verdict::Trouble);
+        assert_eq!(health.troubles, ["Degraded: no client can use Service demo-api"]);
     }
 
     #[test]
