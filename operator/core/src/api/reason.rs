@@ -68,7 +68,7 @@ reasons! {
     // The node exits repeatedly.
     // Action: [Runbook](../runbooks/crash-loop.md)
     CrashLoop,
-    // The host is down or was removed.
+    // The host is down or was removed, or no host can run the pod with its volume.
     // Action: [Runbook](../runbooks/lost-host.md)
     HostUnreachable, HostLost,
     // The node rejects its configuration.
@@ -335,7 +335,7 @@ reasons! {
     FormerTerminating,
     // Pods are stopping for hibernation, or a pool is scaling down.
     Hibernating, Shrinking,
-    // Validators or nodes are joining or leaving.
+    // Validators or nodes are joining or leaving. `ScalingUp` also covers a validator whose new key is not active yet.
     ScalingUp, ScalingDown, ValidatorPending,
     // A node that should be removed has not reported whether it is a validator.
     MayBeVoting,
