@@ -355,10 +355,14 @@ mod tests {
         }
     }
 
-    /// Four validators that finalize a block between their two samples, with `change` applied to each.
+    /// Four validators that finalize a block between their two samples.
+    fn healthy_nodes() -> Vec<Node> {
+        (0..4).map(|index| Node { object: fixtures::node(index), samples: Ok([sample(41), sample(42)]) }).collect()
+    }
+
+    /// Evaluates the healthy nodes, with `change` applied to each.
     fn health(change: impl Fn(usize, &mut Node)) -> NetworkHealth {
-        let mut nodes: Vec<Node> =
-            (0..4).map(|index| Node { object: fixtures::node(index), samples: Ok([sample(41), sample(42)]) }).collect();
+        let mut nodes = healthy_nodes();
         nodes.iter_mut().enumerate().for_each(|(index, node)| change(index, node));
         evaluate(&fixtures::network("demo-1"), &nodes, &Operator::Leading)
     }
@@ -455,8 +459,7 @@ bizra_member_stored_bytes_total{owner="b"} 1048576"#;
 
     #[test]
     fn admission_by_stake_is_shown_with_its_remedy_but_is_not_a_fault() {
-        let nodes: Vec<Node> =
-            (0..4).map(|index| Node { object: fixtures::node(index), samples: Ok([sample(41), sample(42)]) }).collect();
+        let nodes = healthy_nodes();
         let shown = |wanted, in_force: &str, applied: &str| {
             let mut network = fixtures::network("demo-1");
             network.spec.admission = wanted;
@@ -478,8 +481,7 @@ bizra_member_stored_bytes_total{owner="b"} 1048576"#;
 
     /// Four healthy validators of a Network that has this condition.
     fn with_condition(type_: &str, status: &str, reason: &str, message: &str) -> NetworkHealth {
-        let nodes: Vec<Node> =
-            (0..4).map(|index| Node { object: fixtures::node(index), samples: Ok([sample(41), sample(42)]) }).collect();
+        let nodes = healthy_nodes();
         let condition = serde_json::json!({
             "type": type_, "status": status, "reason": reason, "message": message,
             "lastTransitionTime": fixtures::now(),
@@ -505,8 +507,7 @@ bizra_member_stored_bytes_total{owner="b"} 1048576"#;
 
     #[test]
     fn an_absent_operator_is_a_problem_but_an_unknown_one_is_not() {
-        let nodes: Vec<Node> =
-            (0..4).map(|index| Node { object: fixtures::node(index), samples: Ok([sample(41), sample(42)]) }).collect();
+        let nodes = healthy_nodes();
         let verdict_of = |operator| evaluate(&fixtures::network("demo-1"), &nodes, &operator).verdict;
         assert_eq!(verdict_of(Operator::Absent("it is gone".to_owned())), Verdict::Trouble);
         assert_eq!(verdict_of(Operator::Unknown("permission denied".to_owned())), Verdict::Well);
