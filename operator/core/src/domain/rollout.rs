@@ -291,7 +291,7 @@ impl Rollout {
     pub fn failure(&self) -> Option<Reason> {
         let FailedRevision { revision, node, message, rolled_back_to } = self.failed.as_ref()?;
         let (code, what) = match rolled_back_to {
-            Some(good) => (Code::RolledBack, format!("rolling back to revision {good}")),
+            Some(good) => (Code::RolledBack, format!("the rollout reverted to revision {good}")),
             None => (Code::RollStopped, "no further nodes are updated".to_owned()),
         };
         let message = format!("revision {revision} failed on {node} ({message}); {what}; change the spec to continue");

@@ -35,6 +35,24 @@ pub fn reason(container: &str, terminated: &ContainerStateTerminated) -> Reason 
     }
     match ExitReason::from_code(code) {
         Some(reason) => Reason::new(Code::of(&reason.to_string()), text),
-        None => Reason::new(Code::ContainerFailed, format!("container {container} exited with code {code}: {text}")),
+        None => {
+            let separator = if text.is_empty() { "" } else { ": " };
+            let message = format!("container {container} exited with code {code}{separator}{text}");
+            Reason::new(Code::ContainerFailed, message)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_exit_code_is_followed_by_the_termination_message_only_if_there_is_one() {
+        let mut killed = ContainerStateTerminated { exit_code: 137, ..ContainerStateTerminated::default() };
+        assert_eq!(reason("node", &killed).message, "container node exited with code 137");
+
+        killed.message = Some("out of memory".to_owned());
+        assert_eq!(reason("node", &killed).message, "container node exited with code 137: out of memory");
     }
 }
