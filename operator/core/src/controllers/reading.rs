@@ -1,6 +1,6 @@
 //! The controllers' read path. Reversible plans are made from caches. A plan with an irreversible step (a genesis, a
-//! permit, an eviction, a deletion or a new volume) is recomputed from live reads before it is executed. Every read
-//! reflects this process's own writes: if a cache is behind, the read goes to the API server.
+//! permit, an eviction, a deletion, a new volume or a recreated pod) is recomputed from live reads before it is executed.
+//! Every read reflects this process's own writes: if a cache is behind, the read goes to the API server.
 
 use std::{collections::BTreeMap, fmt::Debug, sync::Arc, time::Duration};
 

@@ -183,6 +183,11 @@ impl Write {
         matches!(self, Self::Merge { patch, .. } if patch.pointer("/metadata/ownerReferences").is_some())
     }
 
+    /// True if the write creates an object of this kind.
+    pub fn creates(&self, kind: &str) -> bool {
+        matches!(self, Self::Create(manifest) if manifest.target.kind() == kind)
+    }
+
     /// True for a deletion or an eviction.
     pub fn removes(&self) -> bool {
         matches!(self, Self::Delete { .. } | Self::Evict { .. })

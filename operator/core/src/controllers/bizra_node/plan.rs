@@ -131,11 +131,15 @@ impl Plan {
     }
 
     /// True if the plan has an irreversible step: removing a pod, creating a volume (it outlives its node), expanding a
-    /// volume (it never shrinks), recording a repair, or creating a pod that may repair its database.
+    /// volume (it never shrinks), recording a repair, creating a pod that may repair its database, or starting a node
+    /// again. The pod of that node may be missing because the node was deleted, which the cache does not show yet.
     pub fn needs_live_reads(&self, node: &BizraNode) -> bool {
         let known = node.status.as_ref().and_then(|status| status.repair.as_ref());
-        let is_irreversible =
-            |step: &Step| step.write.removes() || step.write.adopts() || creates_or_grows_volume(&step.write);
+        let is_irreversible = |Step { write, .. }: &Step| {
+            let changes_volume = write.creates("PersistentVolumeClaim") || write.grows_a_volume();
+            let starts_again = write.creates("Pod") && has_run(node);
+            write.removes() || write.adopts() || changes_volume || starts_again
+        };
         let evicts = self.eviction.as_ref().is_some_and(|(_, authorization)| *authorization != Authorization::Missing);
         let changes_repair = self.healing.repair.as_ref() != known;
         let may_execute_repair = known.is_some() && !self.steps.is_empty();
@@ -143,11 +147,9 @@ impl Plan {
     }
 }
 
-fn creates_or_grows_volume(write: &Write) -> bool {
-    match write {
-        Write::Create(manifest) => manifest.target.kind() == "PersistentVolumeClaim",
-        write => write.grows_a_volume(),
-    }
+/// True if a pod of this node has reported its key.
+fn has_run(node: &BizraNode) -> bool {
+    node.status.as_ref().is_some_and(|status| status.public_key.is_some())
 }
 
 /// Computes the plan.
@@ -571,8 +573,8 @@ impl Planner<'_> {
         }
 
         let message = format!("created pod {} with PVC {}", self.name, names::claim(&self.name));
-        let has_run = self.node.status.as_ref().is_some_and(|status| status.public_key.is_some());
-        self.step(Write::Create(Manifest::of(&desired)?), has_run.then(|| Reason::new(Code::PodCreated, message)));
+        let event = has_run(self.node).then(|| Reason::new(Code::PodCreated, message));
+        self.step(Write::Create(Manifest::of(&desired)?), event);
         Ok(())
     }
 

@@ -240,6 +240,9 @@ fn irreversible_steps_need_live_reads() {
     assert!(needs(&node(0), &observed), "a volume");
     observed.claim = Some(claim_of(0));
     assert!(!needs(&node(0), &observed), "a configuration and a pod");
+    let mut started = node(0);
+    started.status = Some(BizraNodeStatus { public_key: Some("11".repeat(32)), ..Default::default() });
+    assert!(needs(&started, &observed), "another pod for a node that may have been deleted");
     let mut repaired = node(0);
     let repair = json!({
         "cause": "DatabaseCorrupt", "action": "Resync", "podUid": "pod-0", "orderedAt": "2026-01-01T00:00:00Z", "attempt": 1,

@@ -235,8 +235,7 @@ impl Production {
             let object = self.node(node, true, &NodeObject { image, report: NodeReport::Nothing });
             let observed = self.observed_by_node(node, &network, None);
             let plan = bizra_node::plan::plan(&object, &observed, &fixtures::default_image()).unwrap();
-            let creates_pod =
-                |write: &&Write| matches!(write, Write::Create(created) if created.target.kind() == "Pod");
+            let creates_pod = |write: &&Write| write.creates("Pod");
             let create = plan.steps.iter().map(|step| &step.write).find(creates_pod).unwrap();
             self.pods.insert((node, image), fixtures::written(create));
         }

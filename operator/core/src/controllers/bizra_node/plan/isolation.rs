@@ -4,7 +4,6 @@ use super::Planner;
 use crate::{
     api::{Code, NetworkPolicyMode},
     resources::{labels::Component, names},
-    runtime::Write,
 };
 
 impl Planner<'_> {
@@ -22,7 +21,7 @@ impl Planner<'_> {
         }
 
         let planned = self.plan.steps.len();
-        self.plan.steps.retain(|step| !matches!(&step.write, Write::Create(new) if new.target.kind() == "Pod"));
+        self.plan.steps.retain(|step| !step.write.creates("Pod"));
         let is_withheld = self.plan.eviction.take().is_some() || self.plan.steps.len() < planned;
         if is_withheld && self.plan.blocker.is_none() {
             let network = &self.node.spec.network_ref.name;
