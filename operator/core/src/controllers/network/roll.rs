@@ -26,10 +26,12 @@ use self::{
 };
 use super::{canary, observe::Observed};
 use crate::{
-    api::{Activity, Code, Network, NetworkStatus, NodeTemplate, Permit, PermitPurpose, Repair, RepairAction},
+    api::{
+        Activity, Code, Network, NetworkStatus, NodeTemplate, Permit, PermitPurpose, Repair, RepairAction, condition,
+    },
     controllers::bizra_node::{images, plan::purpose_of},
     domain::{
-        conditions::Reason,
+        conditions::{Reason, find},
         quorum::{Census, QuorumLoss, Verdict, VotingState},
         rollout::{self, Failure, Rollout},
         soak::Rule,
@@ -148,10 +150,21 @@ pub fn decide(
 
     if let Some(reason) = refused_image(&roll.rollout, &members).or_else(|| roll.rollout.failure()) {
         roll.progress = Progress::Stalled(reason);
-    } else if let Some(soak) = roll.rollout.awaited_soak().filter(|_| roll.progress == Progress::Current) {
-        roll.progress = Progress::Waiting(soak);
+    } else if roll.progress == Progress::Current
+        && let Some(wait) = roll.rollout.awaited_soak().or_else(|| awaited_report(&old, &members))
+    {
+        roll.progress = Progress::Waiting(wait);
     }
     Ok(roll)
+}
+
+/// Why a rollout without a permit has not ended: the controller of a node has not seen the template yet, so its pod may
+/// be outdated. Later changes to a node do not reopen the rollout.
+fn awaited_report(old: &NetworkStatus, members: &[Member<'_>]) -> Option<Reason> {
+    let is_rolling = find(&old.conditions, condition::UP_TO_DATE).is_some_and(|found| found.status == "False");
+    let is_awaited = |member: &&Member<'_>| member.source.is_some() && member.pod.is_some() && !member.has_seen_spec();
+    let member = members.iter().find(is_awaited).filter(|_| is_rolling)?;
+    Some(Reason::new(Code::RevisionPending, format!("{} has not reported on its current spec yet", member.name)))
 }
 
 /// Forgets the failure of a node that has left, and notes which revisions the nodes have proven or failed.

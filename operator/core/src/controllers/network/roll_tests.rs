@@ -271,6 +271,32 @@ fn an_unused_permit_expires_without_failing_the_rollout() {
 }
 
 #[test]
+fn a_rollout_does_not_end_when_the_last_permit_expires_before_its_node_has_seen_the_template() {
+    let mut world = World::updating_to("next");
+    for ordinal in 1..4 {
+        world.decide();
+        world.decide();
+        if ordinal < 3 {
+            world.restart(ordinal, "another");
+        }
+    }
+    assert_eq!(world.tags(), ["next"; 4]);
+
+    let rolling = json!({
+        "type": "UpToDate", "status": "False", "reason": "RollingUpdate", "message": "", "lastTransitionTime": now(),
+    });
+    world.network.status.as_mut().unwrap().conditions = vec![serde_json::from_value(rolling).unwrap()];
+    world.later(PERMIT_SECONDS);
+    let roll = world.decide();
+    assert!(matches!(roll.progress, Progress::Waiting(ref reason) if reason.message.contains("demo-v3")), "{roll:?}");
+
+    world.report(3, "next");
+    assert_eq!(world.decide().permit.map(|permit| permit.node).as_deref(), Some("demo-v3"));
+    world.restart(3, "another");
+    assert_eq!(world.decide().progress, Progress::Current);
+}
+
+#[test]
 fn a_lost_pod_recreated_from_the_previous_template_gets_a_new_permit() {
     let mut world = World::new();
     world.image("next");

@@ -68,13 +68,16 @@ impl Member<'_> {
         self.pod.and_then(pod::image).unwrap_or(&assigned) == image_reference(image)
     }
 
+    /// True if the status of the `BizraNode` describes its current spec.
+    pub(super) fn has_seen_spec(&self) -> bool {
+        let status = self.node.status.as_ref();
+        status.is_some_and(|status| Some(status.observed_generation) == self.node.metadata.generation)
+    }
+
     /// Whether the pod matches the `BizraNode`. `None` if that is not known yet or there is no pod.
     pub(super) fn pod_is_current(&self) -> Option<bool> {
-        let status = self.node.status.as_ref()?;
+        let status = self.node.status.as_ref().filter(|_| self.has_seen_spec())?;
         let desired = status.revision.as_deref()?;
-        if Some(status.observed_generation) != self.node.metadata.generation {
-            return None;
-        }
         let pod = self.pod.filter(|pod| pod.metadata.deletion_timestamp.is_none())?;
         Some(self.has_template && pod::annotation(&pod.metadata, labels::REVISION) == Some(desired))
     }
