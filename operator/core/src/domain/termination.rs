@@ -33,14 +33,12 @@ pub fn reason(container: &str, terminated: &ContainerStateTerminated) -> Reason 
     if let Ok(Termination { reason, message }) = serde_json::from_str(text) {
         return Reason::new(Code::of(&reason.to_string()), message);
     }
-    match ExitReason::from_code(code) {
-        Some(reason) => Reason::new(Code::of(&reason.to_string()), text),
-        None => {
-            let separator = if text.is_empty() { "" } else { ": " };
-            let message = format!("container {container} exited with code {code}{separator}{text}");
-            Reason::new(Code::ContainerFailed, message)
-        }
+    if let Some(reason) = ExitReason::from_code(code) {
+        return Reason::new(Code::of(&reason.to_string()), text);
     }
+
+    let separator = if text.is_empty() { "" } else { ": " };
+    Reason::new(Code::ContainerFailed, format!("container {container} exited with code {code}{separator}{text}"))
 }
 
 #[cfg(test)]
