@@ -263,6 +263,13 @@ async fn a_network_whose_volumes_all_have_new_pvcs_is_restored_by_the_commands_o
         claim.annotations_mut().retain(|key, _| !key.contains("kubernetes.io/"));
         patch(&volumes, &volume, json!({"spec": {"claimRef": {"uid": null, "resourceVersion": null}}})).await?;
         claims.create(&PostParams::default(), &claim).await?;
+
+        // The provisioner would delete a volume that is still `Released`.
+        let bound = || async {
+            let phase = volumes.get(&volume).await?.status.unwrap_or_default().phase.unwrap_or_default();
+            Ok(if phase == "Bound" { Ok(()) } else { Err(phase) })
+        };
+        scenario.wait("the volume is bound again", 60, bound).await?;
         patch(&volumes, &volume, json!({"spec": {"persistentVolumeReclaimPolicy": "Delete"}})).await?;
     }
     scenario.apply(&network).await?;
