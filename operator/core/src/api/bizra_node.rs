@@ -74,6 +74,13 @@ pub struct BizraNodeSpec {
     pub template: NodeTemplate,
 }
 
+impl BizraNode {
+    /// The status, if it describes the current spec.
+    pub fn current_status(&self) -> Option<&BizraNodeStatus> {
+        self.status.as_ref().filter(|status| Some(status.observed_generation) == self.metadata.generation)
+    }
+}
+
 /// A Network in the same namespace.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 pub struct NetworkReference {

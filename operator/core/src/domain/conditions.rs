@@ -182,7 +182,7 @@ pub fn rejected_pod<'a>(nodes: impl IntoIterator<Item = &'a BizraNode>) -> Optio
 
 /// The reason of a node's condition, with the node's name in the message, if it is true for the node's current spec.
 pub fn reported_by(node: &BizraNode, type_: &str) -> Option<Reason> {
-    let status = node.status.as_ref().filter(|status| Some(status.observed_generation) == node.metadata.generation)?;
+    let status = node.current_status()?;
     let found = find(&status.conditions, type_).filter(|found| found.status == "True")?;
     Some(Reason::new(Code::of(&found.reason), format!("{}: {}", node.metadata.name.as_deref()?, found.message)))
 }

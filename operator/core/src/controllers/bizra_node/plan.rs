@@ -137,7 +137,7 @@ impl Plan {
         let known = node.status.as_ref().and_then(|status| status.repair.as_ref());
         let is_irreversible = |Step { write, .. }: &Step| {
             let changes_volume = write.creates("PersistentVolumeClaim") || write.grows_a_volume();
-            let starts_again = write.creates("Pod") && has_run(node);
+            let starts_again = write.creates("Pod") && has_reported_key(node);
             write.removes() || write.adopts() || changes_volume || starts_again
         };
         let evicts = self.eviction.as_ref().is_some_and(|(_, authorization)| *authorization != Authorization::Missing);
@@ -148,7 +148,7 @@ impl Plan {
 }
 
 /// True if a pod of this node has reported its key.
-fn has_run(node: &BizraNode) -> bool {
+fn has_reported_key(node: &BizraNode) -> bool {
     node.status.as_ref().is_some_and(|status| status.public_key.is_some())
 }
 
@@ -573,7 +573,7 @@ impl Planner<'_> {
         }
 
         let message = format!("created pod {} with PVC {}", self.name, names::claim(&self.name));
-        let event = has_run(self.node).then(|| Reason::new(Code::PodCreated, message));
+        let event = has_reported_key(self.node).then(|| Reason::new(Code::PodCreated, message));
         self.step(Write::Create(Manifest::of(&desired)?), event);
         Ok(())
     }

@@ -120,8 +120,7 @@ fn evaluate(
         };
     }
 
-    let current = node.status.as_ref().filter(|status| Some(status.observed_generation) == node.metadata.generation);
-    let ready = current.and_then(|status| find(&status.conditions, condition::READY));
+    let ready = node.current_status().and_then(|status| find(&status.conditions, condition::READY));
     let candidate = Candidate { node, pod, is_in_sync: ready.is_some_and(|ready| ready.status == "True") };
     let is_overdue = pod.metadata.creation_timestamp.as_ref().is_some_and(|created| created.0 <= overdue);
 

@@ -107,10 +107,8 @@ struct Member<'a> {
 impl Member<'_> {
     /// True if the node reports that it is in sync on its assigned revision.
     fn is_in_place(&self) -> bool {
-        self.node.status.as_ref().is_some_and(|status| {
-            Some(status.observed_generation) == self.node.metadata.generation
-                && is_true(&status.conditions, condition::READY)
-                && is_true(&status.conditions, condition::UP_TO_DATE)
+        self.node.current_status().is_some_and(|status| {
+            is_true(&status.conditions, condition::READY) && is_true(&status.conditions, condition::UP_TO_DATE)
         })
     }
 
@@ -134,7 +132,7 @@ impl Member<'_> {
         let reported = self.node.status.as_ref().filter(|status| !status.conditions.is_empty());
         let since = match reported {
             None => self.node.metadata.creation_timestamp.as_ref().map(|created| created.0),
-            Some(status) if Some(status.observed_generation) != self.node.metadata.generation => None,
+            Some(_) if self.node.current_status().is_none() => None,
             Some(status) => {
                 let types = [condition::READY, condition::UP_TO_DATE];
                 let transitions = types.into_iter().filter_map(|type_| find(&status.conditions, type_));

@@ -71,9 +71,7 @@ struct Tally<'a> {
 
 impl Tally<'_> {
     fn has_condition(node: &BizraNode, type_: &str) -> bool {
-        node.status.as_ref().is_some_and(|status| {
-            Some(status.observed_generation) == node.metadata.generation && is_true(&status.conditions, type_)
-        })
+        node.current_status().is_some_and(|status| is_true(&status.conditions, type_))
     }
 
     fn ready(&self) -> usize {

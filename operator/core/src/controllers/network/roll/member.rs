@@ -70,8 +70,7 @@ impl Member<'_> {
 
     /// True if the status of the `BizraNode` describes its current spec.
     pub(super) fn has_seen_spec(&self) -> bool {
-        let status = self.node.status.as_ref();
-        status.is_some_and(|status| Some(status.observed_generation) == self.node.metadata.generation)
+        self.node.current_status().is_some()
     }
 
     /// Whether the pod matches the `BizraNode`. `None` if that is not known yet or there is no pod.
