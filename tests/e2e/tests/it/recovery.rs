@@ -58,6 +58,18 @@ async fn retain_volume(scenario: &Scenario, node: &str) -> Result<String> {
     Ok(name)
 }
 
+/// Waits until both the node's PVC and the volume are bound.
+async fn wait_bound(scenario: &Scenario, node: &str, volume: &str) -> Result<()> {
+    let volumes = Api::<PersistentVolume>::all(scenario.client.clone());
+    let is_bound = || async {
+        let claim = scenario.api::<PersistentVolumeClaim>().get(&names::claim(node)).await?;
+        let phases = [volumes.get(volume).await?.status.unwrap().phase, claim.status.unwrap().phase];
+        let are_bound = phases.iter().all(|phase| phase.as_deref() == Some("Bound"));
+        Ok(if are_bound { Ok(()) } else { Err(format!("{phases:?}")) })
+    };
+    scenario.wait("the PVC is bound again", 60, is_bound).await
+}
+
 /// Ties the node's volume to a host that does not exist, as when a provider deletes a host with its local disks. The
 /// node's pod is recreated and stays unschedulable.
 async fn strand(scenario: &Scenario, node: &str) -> Result<()> {
@@ -77,16 +89,7 @@ async fn strand(scenario: &Scenario, node: &str) -> Result<()> {
     volume.spec.as_mut().unwrap().node_affinity = serde_json::from_value(affinity).unwrap();
     volume.metadata = ObjectMeta { name: Some(name), ..ObjectMeta::default() };
     volumes.create(&PostParams::default(), &volume).await?;
-    let is_bound = || async {
-        let claim = scenario.api::<PersistentVolumeClaim>().get(&names::claim(node)).await?;
-        let phases = [volumes.get(&volume.name_any()).await?.status.unwrap().phase, claim.status.unwrap().phase];
-        Ok(if phases.iter().all(|phase| phase.as_deref() == Some("Bound")) {
-            Ok(())
-        } else {
-            Err(format!("{phases:?}"))
-        })
-    };
-    scenario.wait("the PVC is bound again", 60, is_bound).await?;
+    wait_bound(scenario, node, &volume.name_any()).await?;
     drop(scenario.api::<Pod>().delete(node, &DeleteParams::default()).await);
     patch(&nodes, node, json!({"spec": {"reconciliation": "Active"}})).await
 }
@@ -265,11 +268,7 @@ async fn a_network_whose_volumes_all_have_new_pvcs_is_restored_by_the_commands_o
         claims.create(&PostParams::default(), &claim).await?;
 
         // The provisioner would delete a volume that is still `Released`.
-        let bound = || async {
-            let phase = volumes.get(&volume).await?.status.unwrap_or_default().phase.unwrap_or_default();
-            Ok(if phase == "Bound" { Ok(()) } else { Err(phase) })
-        };
-        scenario.wait("the volume is bound again", 60, bound).await?;
+        wait_bound(&scenario, node, &volume).await?;
         patch(&volumes, &volume, json!({"spec": {"persistentVolumeReclaimPolicy": "Delete"}})).await?;
     }
     scenario.apply(&network).await?;
