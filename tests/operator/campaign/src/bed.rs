@@ -219,11 +219,12 @@ impl<'a> TestBed<'a> {
     }
 
     /// Waits until the state matches the reference and the operator is idle. Returns `None` if the fault was never
-    /// injected.
+    /// injected. The timeout counts from the last progress toward the reference, so that it detects only a hang.
     async fn converge(&mut self, reference: &Reference, timeout: Duration) -> Result<Option<Duration>, Vec<String>> {
         let before = self.begin().await.map_err(|why| vec![why])?;
         let mut is_ended = !self.workload.ends_with_restart;
         let mut deadline = Instant::now() + timeout;
+        let mut fewest_differences = usize::MAX;
         let mut reached: Option<Instant> = None;
         let mut fault_over: Option<Instant> = None;
         loop {
@@ -248,6 +249,10 @@ impl<'a> TestBed<'a> {
             }
             if !is_ended {
                 wrong.push("the final state was not reached".to_owned());
+            }
+            if wrong.len() < fewest_differences {
+                fewest_differences = wrong.len();
+                deadline = Instant::now() + timeout;
             }
             if !wrong.is_empty() {
                 reached = None;

@@ -21,7 +21,7 @@ use crate::{
     workload::{self, Workload},
 };
 
-/// Timeout for a plan to reach the reference state after its last fault.
+/// A plan fails after this long without a fault or any progress toward the reference state.
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Selects the plans to run.

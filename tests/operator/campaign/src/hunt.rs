@@ -14,7 +14,7 @@ use crate::{
     plan::Plan,
 };
 
-/// Timeout of a plan. A bug shows up as a final state that is never reached.
+/// A plan fails after this long without progress. A bug shows up as a final state that is never reached.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the name prefixes of the plans that should detect a bug.
