@@ -25,7 +25,7 @@ download_conda() {
 }
 
 # has_nodejs: succeeds if the machine has npm and a Node.js that can run the TypeScript SDK's tests.
-has_nodejs() { command -v npm >/dev/null && printf 'v20.19\n%s\n' "$(node --version)" | sort --check=quiet --version-sort; }
+has_nodejs() { command -v npm >/dev/null && printf 'v26\n%s\n' "$(node --version)" | sort --check=quiet --version-sort; }
 
 # debian_version PACKAGE: prints the version that apt would install, or nothing.
 debian_version() { LC_ALL=C apt-cache policy "$1" 2>/dev/null | sed -n '/(none)/d; s/.*Candidate: //p'; }

@@ -3,12 +3,11 @@
 import { bytesToHex, concatBytes, hexToBytes, utf8ToBytes } from '@noble/hashes/utils.js';
 
 import { DecodeError, FormatError } from './errors.js';
-import { NativeBuffer } from './native.js';
 
 export { concatBytes as concat, utf8ToBytes as utf8 };
 
 export function toHex(bytes: Uint8Array): string {
-  return NativeBuffer && bytes instanceof Uint8Array ? NativeBuffer.from(bytes).toString('hex') : bytesToHex(bytes);
+  return bytesToHex(bytes);
 }
 
 export function fromHex(text: string): Uint8Array {

@@ -3,30 +3,22 @@
 import { fromHex } from './bytes.js';
 import { FormatError, messageOf } from './errors.js';
 
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 const LONG_NUMBER = /(?:^|[\s:,[])\d{16}/;
-const MARKER = '\0bigint';
 
-/** Like `JSON.parse`, but an integer above 2^53 - 1 becomes a bigint. Node.js 20 gives revivers no source text. */
+/** Like `JSON.parse`, but an integer above 2^53 - 1 becomes a bigint. */
 export function parseJson(text: string): unknown {
   try {
-    // The first pass also keeps the regular expression away from unterminated strings, on which it is quadratic.
-    const rounded: unknown = JSON.parse(text);
-    if (!LONG_NUMBER.test(text)) return rounded;
-    const marked = text.replace(STRING_OR_NUMBER, markLargeInteger);
-    return marked === text ? rounded : JSON.parse(marked, reviveLargeInteger);
+    // A reviver makes parsing several times slower, and most documents do not need it.
+    return JSON.parse(text, LONG_NUMBER.test(text) ? reviveLargeInteger : undefined);
   } catch (error) {
     throw new FormatError(`invalid JSON: ${messageOf(error)}`);
   }
 }
 
-function markLargeInteger(token: string): string {
-  const isLargeInteger = /^[1-9]\d*$/.test(token) && !Number.isSafeInteger(Number(token));
-  return isLargeInteger ? JSON.stringify({ [MARKER]: token }) : token;
-}
-
-function reviveLargeInteger(_key: string, value: unknown): unknown {
-  return isObject(value) && typeof value[MARKER] === 'string' ? BigInt(value[MARKER]) : value;
+function reviveLargeInteger(_key: string, value: unknown, context?: { source?: string }): unknown {
+  if (typeof value !== 'number' || Number.isSafeInteger(value)) return value;
+  const source = context?.source ?? '';
+  return /^\d+$/.test(source) ? BigInt(source) : value;
 }
 
 function isObject(value: unknown): value is Record<string, unknown> {

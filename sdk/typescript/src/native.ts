@@ -5,11 +5,7 @@ interface Crypto {
   createPublicKey(source: { key: Uint8Array; format: 'der'; type: 'spki' }): object;
   sign(algorithm: null, message: Uint8Array, key: object): Uint8Array;
   verify(algorithm: null, message: Uint8Array, key: object, signature: Uint8Array): boolean;
-  hash?(algorithm: 'sha256', data: Uint8Array): string;
-}
-
-interface BufferModule {
-  Buffer: { from(bytes: Uint8Array): { toString(encoding: 'hex'): string } };
+  hash(algorithm: 'sha256', data: Uint8Array): string;
 }
 
 interface Net {
@@ -28,7 +24,6 @@ interface Process {
 const host = (globalThis as { process?: Process }).process;
 
 export const nativeCrypto = host?.getBuiltinModule?.('node:crypto') as Crypto | undefined;
-export const NativeBuffer = (host?.getBuiltinModule?.('node:buffer') as BufferModule | undefined)?.Buffer;
 export const nativeNet = host?.getBuiltinModule?.('node:net') as Net | undefined;
 
 /** Empty outside Node.js, even if a bundler imitates `process`. */

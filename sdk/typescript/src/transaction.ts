@@ -194,7 +194,7 @@ export function withSignatures(message: Uint8Array, signatures: readonly Uint8Ar
 export function transactionId(bytes: Uint8Array): string {
   const covered = bytes[0] === 2 ? bytes.subarray(0, bytes.length - (bytes[1] ?? 0) * SIGNATURE_BYTES) : bytes;
   const input = concat(ID_PREFIX, covered);
-  return nativeCrypto?.hash?.('sha256', input) ?? toHex(sha256(input));
+  return nativeCrypto?.hash('sha256', input) ?? toHex(sha256(input));
 }
 
 /** Decodes a signed transaction. It checks neither the signatures nor the body of a validator owner's operation. */

@@ -7,6 +7,8 @@ import { test } from 'node:test';
 import { Address, FormatError, JournalError, memoText, secretKeySigner, SignerError, signTransfer } from '@bizra/sdk';
 import { FileJournal, readKeyFile } from '@bizra/sdk/node';
 
+import { parseJson } from '../dist/json.js';
+
 const signer = secretKeySigner(new Uint8Array(32).fill(1));
 const address = new Address(signer.publicKey);
 const fields = { chainId: 'demo', nonce: 0n, fee: 1n, expiryHeight: 9n, recipient: address, amount: 5n };
@@ -33,6 +35,15 @@ test('an amount must be a bigint of 64 bits', async () => {
   for (const amount of [5, -1n, 2n ** 64n, '5']) {
     await assert.rejects(signTransfer(signer, { ...fields, amount }), FormatError);
   }
+});
+
+test('JSON keeps large integers exact, and changes no other value', () => {
+  const large = '[9007199254740991, 9007199254740992, 9007199254740993, {"max":18446744073709551615}]';
+  assert.deepEqual(parseJson(large), [2 ** 53 - 1, 2n ** 53n, 2n ** 53n + 1n, { max: 2n ** 64n - 1n }]);
+
+  const others = '[9007199254740993.0, 9007199254740993e0, -9007199254740993, 1e30, 0.5, " 9007199254740993", null]';
+  assert.deepEqual(parseJson(others), JSON.parse(others));
+  assert.throws(() => parseJson('[09007199254740993]'), FormatError);
 });
 
 test('a memo is text or bytes, and is limited in bytes', async () => {

@@ -66,9 +66,8 @@ test('behind a proxy', { timeout: 300_000 }, async (t) => {
     const wallet = await open();
     await wallet.pay({ to, amount: 5n });
     await wallet.close();
-    const amounts = [];
     const filter = { from: '1:0', types: ['Transferred'], accounts: [to], follow: false };
-    for await (const { amount } of new Client(url).events(filter)) amounts.push(amount);
+    const amounts = await Array.fromAsync(new Client(url).events(filter), ({ amount }) => amount);
     assert.deepEqual(amounts, [5n]);
     for (const route of ['transactions', 'events']) {
       assert.ok(seen.some((request) => request.url.startsWith(`${url}/v1/${route}`)), route);
@@ -112,7 +111,7 @@ test('behind a proxy', { timeout: 300_000 }, async (t) => {
     const named = await relay(t, url);
     const original = getGlobalDispatcher();
     t.after(() => setGlobalDispatcher(original));
-    setGlobalDispatcher(new ProxyAgent(`http://${own.host}`));
+    setGlobalDispatcher(new ProxyAgent(`http://clerk:p%40ss@${own.host}`));
     setVariables(t, { HTTP_PROXY: named.host });
 
     await new Client(url).chain();

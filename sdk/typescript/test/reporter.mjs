@@ -11,11 +11,7 @@ async function encode(value, name = '') {
   if (typeof value !== 'object') return value;
   if (value instanceof Address) return value.hex;
   if (value instanceof Uint8Array) return toHex(value) || undefined;
-  if (Array.isArray(value) || Symbol.asyncIterator in value) {
-    const rows = [];
-    for await (const row of value) rows.push(await encode(row));
-    return rows;
-  }
+  if (Array.isArray(value) || Symbol.asyncIterator in value) return Array.fromAsync(value, (row) => encode(row));
   const fields = { ...value, ...value.unit, unit: undefined };
   for (const key of Object.keys(fields)) fields[key] = await encode(fields[key], key);
   return fields;

@@ -7,7 +7,7 @@ import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
 
-/** Versions of Node.js pad a shorter name differently. */
+/** Older versions of Node.js, on which released SDKs run, pad a shorter name differently. */
 const NAME_BYTES = 108;
 
 const locks = new Map<string, FileLock>();
@@ -20,9 +20,7 @@ export class FileLock {
   private constructor(private readonly identity: string) {}
 
   static of(identity: string): FileLock {
-    const lock = locks.get(identity) ?? new FileLock(identity);
-    locks.set(identity, lock);
-    return lock;
+    return locks.getOrInsertComputed(identity, () => new FileLock(identity));
   }
 
   /** Returns false if another process holds the lock. Either way, the holder must release it. */

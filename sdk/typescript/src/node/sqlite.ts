@@ -1,29 +1,16 @@
-// SQLite through `node:sqlite`, or through the package `libsql` before Node.js 22.13.
+// SQLite through `node:sqlite`.
 
 import { closeSync, openSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { DatabaseSync, type StatementSync } from 'node:sqlite';
 
 import { sleep } from '../abort.js';
 import { cached } from '../cache.js';
-import { importDriver, statements, TIMEOUT_MS, type Database } from './database.js';
-
-/** The part that both drivers have in common. */
-interface Connection {
-  exec(sql: string): void;
-  prepare(sql: string): Statement;
-  close(): void;
-}
-
-interface Statement {
-  all(parameters: object): Record<string, string | null>[];
-  run(parameters: object): unknown;
-}
-
-type Driver = new (path: string) => Connection;
+import { statements, TIMEOUT_MS, type Database } from './database.js';
 
 interface Session {
-  connection: Connection;
-  prepared: (statement: string) => Statement;
+  connection: DatabaseSync;
+  prepared: (statement: string) => StatementSync;
 }
 
 const BUSY_PAUSE_MAX_MS = 10;
@@ -34,7 +21,6 @@ const sql = statements('sqlite');
 
 export class Sqlite implements Database {
   readonly name: string;
-  #driver: Driver | undefined;
   #session: Session | undefined;
 
   constructor(path: string) {
@@ -49,7 +35,9 @@ export class Sqlite implements Database {
   query(statement: string, ...parameters: string[]): Promise<(string | null)[][]> {
     const named = Object.fromEntries(parameters.map((value, index) => [index + 1, value]));
     return this.#run(({ connection, prepared }) => {
-      if (sql(statement).startsWith('SELECT')) return prepared(statement).all(named).map((row) => Object.values(row));
+      if (sql(statement).startsWith('SELECT')) {
+        return prepared(statement).all(named).map((row) => Object.values(row) as (string | null)[]);
+      }
 
       // Take the lock first. A statement that fails as busy can stay active, and keep later writes from committing.
       connection.exec('BEGIN IMMEDIATE');
@@ -75,12 +63,10 @@ export class Sqlite implements Database {
   }
 
   async #run<T>(task: (session: Session) => T): Promise<T> {
-    this.#driver ??= await loadDriver();
-
     const deadline = performance.now() + TIMEOUT_MS;
     for (;;) {
       try {
-        this.#session ??= connect(this.#driver, this.name);
+        this.#session ??= connect(this.name);
         return task(this.#session);
       } catch (error) {
         if (isBusy(error) && performance.now() < deadline) {
@@ -94,16 +80,11 @@ export class Sqlite implements Database {
   }
 }
 
-async function loadDriver(): Promise<Driver> {
-  const builtIn = process.getBuiltinModule('node:sqlite') as { DatabaseSync: Driver } | undefined;
-  return builtIn?.DatabaseSync ?? ((await importDriver('libsql')) as Driver);
-}
-
-function connect(driver: Driver, path: string): Session {
+function connect(path: string): Session {
   createPrivate(path);
-  const connection = new driver(path);
+  const connection = new DatabaseSync(path);
   try {
-    // The drivers are synchronous, so a long wait for another process would block the event loop.
+    // The driver is synchronous, so a long wait for another process would block the event loop.
     connection.exec(`${sql('connect')} PRAGMA busy_timeout = 10;`);
   } catch (error) {
     connection.close();
@@ -121,7 +102,7 @@ function createPrivate(path: string): void {
   }
 }
 
-function rollBack(connection: Connection): void {
+function rollBack(connection: DatabaseSync): void {
   try {
     connection.exec('ROLLBACK');
   } catch {
@@ -135,6 +116,5 @@ function isBusy(error: unknown): boolean {
 }
 
 function codeOf(error: unknown): number {
-  const { errcode, rawCode } = error as { errcode?: number; rawCode?: number };
-  return errcode ?? rawCode ?? 0;
+  return (error as { errcode?: number }).errcode ?? 0;
 }

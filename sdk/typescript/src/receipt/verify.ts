@@ -84,7 +84,7 @@ function read(receipt: string | object) {
 export function advanceValidators(
   list: ValidatorList,
   links: string | Iterable<string>,
-  epoch: bigint = 2n ** 64n - 1n,
+  epoch = 2n ** 64n - 1n,
 ): ValidatorList {
   for (const line of typeof links === 'string' ? links.split('\n') : links) {
     if (list.epoch >= epoch) break;

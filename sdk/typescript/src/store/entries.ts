@@ -16,6 +16,11 @@ export interface Owner {
   chain: Chain;
 }
 
+interface LoadedEntry extends Omit<JournalEntry, 'cancels'> {
+  /** A database returns null for a missing value. */
+  cancels?: string | null | undefined;
+}
+
 function withoutSignature(transaction: string): string {
   return transaction && transaction.slice(0, -NO_SIGNATURE.length) + NO_SIGNATURE;
 }
@@ -37,12 +42,11 @@ export class JournalContent {
   /** The earlier states of the records that have changed their nonce. */
   readonly replaced: SignedRecord[] = [];
 
-  constructor(entries: Iterable<JournalEntry>, private readonly owner: Owner) {
+  constructor(entries: Iterable<LoadedEntry>, private readonly owner: Owner) {
     const account = owner.account.hex;
     const sender = owner.sender.hex;
     for (const entry of entries) {
       const { id, transaction } = entry;
-      // A database returns null for a missing value.
       const cancels = entry.cancels ?? undefined;
       if (typeof transaction !== 'string') throw invalid(id, 'has no transaction');
 

@@ -16,12 +16,6 @@ function assertHas(actual, expected) {
   assert.deepEqual(actual, { ...actual, ...expected });
 }
 
-async function collect(iterator) {
-  const items = [];
-  for await (const item of iterator) items.push(item);
-  return items;
-}
-
 export function assetTests({ url, genesisFile, client, bank, newAccount }) {
   /** Sends from the account of the first signer, and checks the outcome. */
   async function send(signers, actions, failure) {
@@ -47,7 +41,7 @@ export function assetTests({ url, genesisFile, client, bank, newAccount }) {
   }
 
   async function actionEvents({ id, height }) {
-    const events = await collect(client.events({ from: `${height}:0`, follow: false }));
+    const events = await Array.fromAsync(client.events({ from: `${height}:0`, follow: false }));
     return events.filter((event) => event.transactionId === id && event.action !== undefined);
   }
 
@@ -76,7 +70,7 @@ export function assetTests({ url, genesisFile, client, bank, newAccount }) {
       steps.forEach(([, type, fields], action) => assertHas(events[action], { type, action, asset, ...fields }));
       assertHas(events.at(-1), { type: 'KeysUpdated', account: me, keys });
 
-      assertHas((await collect(client.assets()))[asset - 1], { asset, issuer: me, supply: large - 3n, paused: true });
+      assertHas((await Array.fromAsync(client.assets()))[asset - 1], { asset, issuer: me, supply: large - 3n, paused: true });
       assertHas(await client.holding(asset, holder), { balance: large - 21n, allowed: true, frozen: true });
       assertHas(await client.keys(me), keys);
       assertHas(await client.account(me, { height: created.height }), { nonce: 1n, nextNonce: 1n });

@@ -6,10 +6,8 @@ import { Client, COIN, ConnectionError } from '@bizra/sdk';
 
 import { serve } from '../support/server.mjs';
 
-async function history(client, options) {
-  const events = [];
-  for await (const event of client.events({ ...options, follow: false })) events.push(event);
-  return events;
+function history(client, options) {
+  return Array.fromAsync(client.events({ ...options, follow: false }));
 }
 
 export function cursorTests({ url, client, newAccount }) {

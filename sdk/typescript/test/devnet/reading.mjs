@@ -55,8 +55,7 @@ export function readingTests({ url, genesisFile, client, newAccount }) {
         if (ours().length === memos.length) break;
       }
       await payments;
-      const expected = [];
-      for await (const event of client.events({ ...options, follow: false })) expected.push(event);
+      const expected = await Array.fromAsync(client.events({ ...options, follow: false }));
       assert.deepEqual([ours(), events], [memos, expected.slice(0, events.length)]);
       assert.ok(connections > 1);
     },

@@ -8,14 +8,13 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
 import { newAddress, openBank } from '../support/accounts.mjs';
 import { startDevnet } from '../support/devnet.mjs';
 import { serve } from '../support/server.mjs';
 
-const PACKAGE = fileURLToPath(new URL('../..', import.meta.url));
+const PACKAGE = join(import.meta.dirname, '../..');
 const CHROMIUM_FLAGS = [
   '--headless',
   '--disable-gpu',
@@ -65,13 +64,12 @@ test('the installed package', { timeout: 600_000 }, async (t) => {
     assert.equal((await client.account(/bizra1\w+/.exec(code)[0])).balance, 250n);
   });
 
-  await t.test('names a missing driver, and pays from a store once it has one', async (t) => {
+  await t.test('names a missing PostgreSQL driver, and needs no driver for SQLite', async (t) => {
     await copyFile(join(PACKAGE, 'test/worker.mjs'), join(cwd, 'worker.mjs'));
     const worker = (store) => start(t, process.execPath, ['worker.mjs', url, keyFile, store, '/dev/null'], { cwd });
     const { child: lacking, stop } = await worker(`postgres:///unused?host=${cwd}`);
     assert.match(String(await once(lacking.stderr, 'data')), /npm install pg/);
     await stop('SIGTERM');
-    await run('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund', 'libsql'], { cwd });
     const { child } = await worker('payments.db');
     child.stdin.end(`a ${newAddress()} 5\n`);
     assert.match(await text(child.stdout), /^a Applied/);
@@ -95,11 +93,10 @@ test('the installed package', { timeout: 600_000 }, async (t) => {
   await t.test('pays from a page in Chromium', async (t) => {
     for (const name of ['page.html', 'page.mjs']) await copyFile(new URL(name, import.meta.url), join(cwd, name));
     const settings = { url, to: newAddress(), secretKey: (await readFile(keyFile, 'utf8')).trim() };
-    let report;
-    const reported = new Promise((resolve) => (report = resolve));
+    const reported = Promise.withResolvers();
     const site = await serve(t, async (request, response) => {
       const { pathname } = new URL(request.url, 'http://127.0.0.1');
-      if (pathname === '/result') return report(await text(request));
+      if (pathname === '/result') return reported.resolve(await text(request));
       if (pathname === '/settings') return response.end(JSON.stringify(settings));
       const file = await readFile(join(cwd, pathname));
       response.setHeader('content-type', pathname.endsWith('.html') ? 'text/html' : 'text/javascript').end(file);
@@ -107,7 +104,7 @@ test('the installed package', { timeout: 600_000 }, async (t) => {
     const args = [...CHROMIUM_FLAGS, `--user-data-dir=${join(root, 'chromium')}`, `${site}/page.html`];
     const { child, closed } = await start(t, 'chromium', args, { stdio: ['ignore', 'ignore', 'pipe'] });
     const log = text(child.stderr);
-    assert.equal(await Promise.race([reported, closed.then(() => log)]), 'from a page');
+    assert.equal(await Promise.race([reported.promise, closed.then(() => log)]), 'from a page');
     assert.equal((await client.account(settings.to)).balance, 42n);
   });
 });

@@ -1,6 +1,7 @@
 // Runs a statement on a store's database, as an administrator does.
 
-import Sqlite from 'libsql';
+import { DatabaseSync } from 'node:sqlite';
+
 import pg from 'pg';
 
 export async function runSql(location, statement) {
@@ -10,11 +11,6 @@ export async function runSql(location, statement) {
     return (await connection.query(statement).finally(() => connection.end())).rows;
   }
 
-  const connection = new Sqlite(location);
-  try {
-    connection.exec('PRAGMA busy_timeout = 10000');
-    return statement.startsWith('SELECT') ? connection.prepare(statement).all() : connection.exec(statement);
-  } finally {
-    connection.close();
-  }
+  using connection = new DatabaseSync(location, { timeout: 10_000 });
+  return statement.startsWith('SELECT') ? connection.prepare(statement).all() : connection.exec(statement);
 }
