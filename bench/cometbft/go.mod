@@ -1,6 +1,6 @@
 module bizra.io/peer
 
-go 1.26
+go 1.27.0
 
 require (
 	github.com/cometbft/cometbft v0.40.0

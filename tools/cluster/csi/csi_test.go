@@ -9,7 +9,6 @@ import (
 	core "k8s.io/api/core/v1"
 	storage "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 func TestVolumesAreWholeMebibytesAndNotTooSmallForXFS(t *testing.T) {
@@ -24,7 +23,7 @@ func TestVolumesAreWholeMebibytesAndNotTooSmallForXFS(t *testing.T) {
 
 func claim(mode core.PersistentVolumeAccessMode) *core.PersistentVolumeClaim {
 	return &core.PersistentVolumeClaim{
-		ObjectMeta: meta.ObjectMeta{Namespace: "chain", Name: "data", UID: "1-2-3"},
+		Namespace: "chain", Name: "data", UID: "1-2-3",
 		Spec: core.PersistentVolumeClaimSpec{
 			AccessModes: []core.PersistentVolumeAccessMode{mode},
 			Resources:   core.VolumeResourceRequirements{Requests: core.ResourceList{core.ResourceStorage: resource.MustParse("1Gi")}},
@@ -34,7 +33,7 @@ func claim(mode core.PersistentVolumeAccessMode) *core.PersistentVolumeClaim {
 
 func TestAVolumeIsBoundToItsPVCAndNode(t *testing.T) {
 	retain := core.PersistentVolumeReclaimRetain
-	class := &storage.StorageClass{ObjectMeta: meta.ObjectMeta{Name: "bizra-local"}, ReclaimPolicy: &retain}
+	class := &storage.StorageClass{Name: "bizra-local", ReclaimPolicy: &retain}
 	volume := desiredVolume(claim(core.ReadWriteOncePod), class, "node3")
 	size := volume.Spec.Capacity[core.ResourceStorage]
 	if volume.Name != "pvc-1-2-3" || size.String() != "1Gi" || volume.Spec.PersistentVolumeReclaimPolicy != retain {

@@ -17,7 +17,7 @@ type mountEntry struct {
 func parseMounts(table string) []mountEntry {
 	var entries []mountEntry
 	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
-	for _, line := range strings.Split(table, "\n") {
+	for line := range strings.SplitSeq(table, "\n") {
 		before, after, ok := strings.Cut(line, " - ")
 		left, right := strings.Fields(before), strings.Fields(after)
 		if ok && len(left) > 4 && len(right) > 1 {

@@ -98,9 +98,7 @@ func desiredVolume(claim *core.PersistentVolumeClaim, class *storage.StorageClas
 	}
 	mode := core.PersistentVolumeFilesystem
 	return &core.PersistentVolume{
-		ObjectMeta: meta.ObjectMeta{
-			Name: name, Annotations: map[string]string{provisionedBy: Name}, Finalizers: []string{finalizer},
-		},
+		Name: name, Annotations: map[string]string{provisionedBy: Name}, Finalizers: []string{finalizer},
 		Spec: core.PersistentVolumeSpec{
 			AccessModes:                   slices.Clone(claim.Spec.AccessModes),
 			Capacity:                      core.ResourceList{core.ResourceStorage: *resource.NewQuantity(roundUp(requested.Value()), resource.BinarySI)},

@@ -17,7 +17,7 @@ import (
 
 func pod(namespace, name, node, address string, labels map[string]string) *core.Pod {
 	return &core.Pod{
-		ObjectMeta: meta.ObjectMeta{Namespace: namespace, Name: name, Labels: labels},
+		Namespace: namespace, Name: name, Labels: labels,
 		Spec: core.PodSpec{NodeName: node, Containers: []core.Container{{
 			Ports: []core.ContainerPort{{Name: "peer", ContainerPort: 7100}, {Name: "peer", ContainerPort: 7101, Protocol: core.ProtocolUDP}},
 		}}},
@@ -26,7 +26,7 @@ func pod(namespace, name, node, address string, labels map[string]string) *core.
 }
 
 func namespace(name string) *core.Namespace {
-	return &core.Namespace{ObjectMeta: meta.ObjectMeta{Name: name, Labels: map[string]string{"kubernetes.io/metadata.name": name}}}
+	return &core.Namespace{Name: name, Labels: map[string]string{"kubernetes.io/metadata.name": name}}
 }
 
 func of(name, value string) *meta.LabelSelector {
@@ -41,7 +41,7 @@ func tcp(port intstr.IntOrString) []networking.NetworkPolicyPort {
 func inputs(rules ...networking.NetworkPolicyIngressRule) Inputs {
 	member := map[string]string{"network": "demo"}
 	policy := &networking.NetworkPolicy{
-		ObjectMeta: meta.ObjectMeta{Namespace: "chain", Name: "demo"},
+		Namespace: "chain", Name: "demo",
 		Spec: networking.NetworkPolicySpec{
 			PodSelector: *of("network", "demo"), Ingress: rules,
 			PolicyTypes: []networking.PolicyType{networking.PolicyTypeIngress, networking.PolicyTypeEgress},

@@ -1,6 +1,6 @@
 module bizra/argocd
 
-go 1.26.3
+go 1.27.0
 
 require github.com/argoproj/argo-cd/v3 v3.5.7
 

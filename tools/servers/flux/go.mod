@@ -1,6 +1,6 @@
 module bizra/flux
 
-go 1.26.3
+go 1.27.0
 
 replace github.com/fluxcd/pkg/artifact => github.com/fluxcd/pkg/artifact v0.8.0
 

@@ -38,7 +38,7 @@ func Discover() ([]Hierarchy, error) {
 // runc creates groups there too, so it is included for cleanup.
 func Parse(table string) []Hierarchy {
 	var first, second []Hierarchy
-	for _, line := range strings.Split(table, "\n") {
+	for line := range strings.SplitSeq(table, "\n") {
 		before, after, ok := strings.Cut(line, " - ")
 		fields, kind := strings.Fields(before), strings.Fields(after)
 		if !ok || len(fields) < 5 || len(kind) < 3 {
@@ -47,7 +47,7 @@ func Parse(table string) []Hierarchy {
 		switch kind[0] {
 		case "cgroup":
 			hierarchy := Hierarchy{Mount: fields[4], Version: 1}
-			for _, option := range strings.Split(kind[2], ",") {
+			for option := range strings.SplitSeq(kind[2], ",") {
 				hierarchy.Cpuset = hierarchy.Cpuset || option == "cpuset"
 			}
 			first = append(first, hierarchy)
@@ -62,7 +62,7 @@ func Parse(table string) []Hierarchy {
 func Create(hierarchies []Hierarchy, group string) error {
 	for _, hierarchy := range hierarchies {
 		current := hierarchy.Mount
-		for _, part := range strings.Split(group, "/") {
+		for part := range strings.SplitSeq(group, "/") {
 			parent := current
 			current = filepath.Join(current, part)
 			if hierarchy.Version == 2 {
@@ -99,7 +99,7 @@ func delegate(group string) error {
 	if err != nil {
 		return err
 	}
-	for _, controller := range strings.Fields(string(controllers)) {
+	for controller := range strings.FieldsSeq(string(controllers)) {
 		// Some controllers cannot be enabled (cpu with real-time tasks). Containers need only the others.
 		_ = os.WriteFile(filepath.Join(group, "cgroup.subtree_control"), []byte("+"+controller), 0o644)
 	}
@@ -129,7 +129,7 @@ func Processes(hierarchies []Hierarchy, group string) []int {
 				return nil
 			}
 			data, _ := os.ReadFile(path)
-			for _, field := range strings.Fields(string(data)) {
+			for field := range strings.FieldsSeq(string(data)) {
 				if pid, err := strconv.Atoi(field); err == nil && pid > 0 && !seen[pid] {
 					seen[pid] = true
 					pids = append(pids, pid)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -114,9 +115,9 @@ func unmount(place layout.Layout) error {
 	points := MountsBelow(string(table), place.Dir)
 	var failures []error
 	// Later mounts may be stacked on earlier ones.
-	for i := len(points) - 1; i >= 0; i-- {
-		if err := unix.Unmount(points[i], unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) {
-			failures = append(failures, fmt.Errorf("%s: %w", points[i], err))
+	for _, point := range slices.Backward(points) {
+		if err := unix.Unmount(point, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) {
+			failures = append(failures, fmt.Errorf("%s: %w", point, err))
 		}
 	}
 	return errors.Join(failures...)

@@ -78,7 +78,7 @@ func Inspect(place layout.Layout, state layout.State, hierarchies []cgroup.Hiera
 // MountsBelow returns the mount points under a directory, from a mount table.
 func MountsBelow(table, directory string) []string {
 	var found []string
-	for _, line := range strings.Split(table, "\n") {
+	for line := range strings.SplitSeq(table, "\n") {
 		if fields := strings.Fields(line); len(fields) > 4 {
 			// Whitespace and backslashes are written as octal escapes.
 			point := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(fields[4])

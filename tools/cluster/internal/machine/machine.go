@@ -115,7 +115,7 @@ func FirewallRules(place layout.Layout) []string {
 
 func linesWith(text, name string) []string {
 	var found []string
-	for _, line := range strings.Split(text, "\n") {
+	for line := range strings.SplitSeq(text, "\n") {
 		if strings.Contains(line, name) {
 			found = append(found, strings.TrimSpace(line))
 		}

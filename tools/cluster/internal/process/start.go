@@ -82,7 +82,7 @@ func Marked(instance string) []Record {
 
 // HasVariable searches a block of NUL-terminated assignments for one assignment.
 func HasVariable(environment, assignment []byte) bool {
-	for _, entry := range bytes.Split(environment, []byte{0}) {
+	for entry := range bytes.SplitSeq(environment, []byte{0}) {
 		if bytes.Equal(entry, assignment) {
 			return true
 		}
@@ -116,7 +116,7 @@ func Children(parent int) map[int][]string {
 		}
 		if line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); err == nil {
 			var arguments []string
-			for _, argument := range bytes.Split(bytes.TrimRight(line, "\x00"), []byte{0}) {
+			for argument := range bytes.SplitSeq(bytes.TrimRight(line, "\x00"), []byte{0}) {
 				arguments = append(arguments, string(argument))
 			}
 			children[pid] = arguments

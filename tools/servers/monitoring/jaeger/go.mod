@@ -1,6 +1,6 @@
 module bizra/jaeger
 
-go 1.26.3
+go 1.27.0
 
 replace github.com/Shopify/sarama => github.com/Shopify/sarama v1.33.0
 

@@ -1,6 +1,6 @@
 module bizra/prometheus
 
-go 1.26.3
+go 1.27.0
 
 tool github.com/prometheus/prometheus/cmd/prometheus
 
