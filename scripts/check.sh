@@ -83,7 +83,10 @@ programs() {
 test_prerequisites() {
     local version
     programs stops_tests "$root/tests/packages.txt"
-    has_nodejs || can_download_conda || stops_tests "no Node.js 20.19 or later with npm, which the TypeScript SDK needs" \
+    version=$(python3 --version 2>/dev/null | awk '{print $2}')
+    ! older "${version:-0}" 3.14 || stops_tests "no Python 3.14 or later, which the Python SDK and the tools need" \
+        "install it (https://www.python.org/downloads), and put its python3 first in PATH"
+    has_nodejs || can_download_conda || stops_tests "no Node.js 26 or later with npm, which the TypeScript SDK needs" \
         "install it, or install micromamba: https://mamba.readthedocs.io"
     can_download_conda || has go || [[ -n ${BIZRA_CLUSTER_BIN:-} ]] ||
         stops_tests "no micromamba on x86-64 to download the Kubernetes API server, and no Go to compile it" \
@@ -93,11 +96,9 @@ test_prerequisites() {
     programs stops_tests "$root/tests/packages-system.txt"
     [[ -e /dev/fuse ]] || stops_tests "no /dev/fuse: the power-loss tests record disk writes through FUSE" \
         "modprobe fuse; in a container: start it with --privileged -v /dev:/dev"
-    if has java; then
-        version=$(java -version 2>&1 | sed -nE 's/.* version "([0-9]+).*/\1/p')
-        [[ ${version:-0} -ge 17 ]] || stops_tests "Java ${version:-of an unknown version} is older than 17, which Kafka needs" \
-            "put Java 17 or 21 first in PATH"
-    fi
+    version=$(java -version 2>&1 | sed -nE 's/.* version "([0-9]+).*/\1/p')
+    [[ ${version:-0} -ge 25 ]] || stops_tests "no Java 25 or later, which runs Kafka and the Java example" \
+        "install a JDK (https://adoptium.net), and put it first in PATH"
     if ! has apt-get; then
         compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || [[ -n ${BIZRA_POSTGRES:-} ]] ||
             stops_tests "no PostgreSQL, and no apt to download it" "install it, then: export BIZRA_POSTGRES=/directory/of/initdb"
@@ -105,7 +106,7 @@ test_prerequisites() {
     fi
     [[ $goal == test-all ]] || return 0
     programs stops_tests "$root/tests/packages-all.txt"
-    can_download_conda || stops_tests "no micromamba on x86-64: it downloads MongoDB and the oldest supported Kubernetes" \
+    can_download_conda || stops_tests "no micromamba on x86-64: it downloads MongoDB, Cassandra's Java and the oldest supported Kubernetes" \
         "install micromamba: https://mamba.readthedocs.io"
     git -C "$root" cat-file -e 'ea1cc75^{commit}' 2>/dev/null ||
         stops_tests "this clone lacks the released commits, which the upgrade tests build" "git fetch --unshallow"

@@ -26,7 +26,7 @@ checksum() {
 fetch() {
     local file=$2-$3-$5.$4 sum
     sum=$(checksum "$file") || return
-    (cd "$6" && mvn --batch-mode --quiet org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy \
+    (cd "$6" && mvn --batch-mode --quiet org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy \
         -Dartifact="$1:$2:$3:$4:$5" -DoutputDirectory="$6") || return
     (cd "$6" && sha256sum --check --quiet <<<"$sum  $file") || return
 }

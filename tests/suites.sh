@@ -70,7 +70,7 @@ shard_manual() { step site make docs; }
 
 shard_core() {
     rust_step unit-slow tests/with.sh s3 -- $cargo_test --exclude bizra-node --tests -- --ignored --skip "$open_ended"
-    rust_step node-slow tests/with.sh s3 jdk schemathesis -- $cargo_test --package bizra-node --tests -- \
+    rust_step node-slow tests/with.sh s3 schemathesis -- $cargo_test --package bizra-node --tests -- \
         --test-threads 6 --ignored --skip mixed_releases:: --skip bandwidth:: --skip outage::
     step signature-backends tests/signature-backends.sh
     step sdk-typescript-installed tests/with.sh bizra-node browser nodejs postgres -- tests/npm.sh test:slow

@@ -31,11 +31,14 @@ while [[ $1 != -- ]]; do
         schemathesis) provide BIZRA_SCHEMATHESIS tools/servers/schemathesis/build.sh ;;
         s3) provide BIZRA_S3 tools/servers/s3.sh ;;
         mongodb) provide BIZRA_MONGODB tools/servers/mongodb.sh ;;
-        kafka | cassandra | opensearch) provide "BIZRA_${1^^}" tools/servers/java/build.sh "$1" ;;
+        kafka | opensearch) provide "BIZRA_${1^^}" tools/servers/java/build.sh "$1" ;;
+        cassandra)
+            provide BIZRA_CASSANDRA tools/servers/java/build.sh cassandra
+            provide BIZRA_CASSANDRA_JAVA tools/servers/java/cassandra-java.sh
+            ;;
         prometheus) provide BIZRA_PROMETHEUS tools/servers/monitoring/prometheus.sh ;;
         prometheus-kubernetes) provide BIZRA_PROMETHEUS tools/servers/monitoring/go.sh prometheus ;;
         alertmanager | jaeger) provide "BIZRA_${1^^}" tools/servers/monitoring/go.sh "$1" ;;
-        jdk) "$root/scripts/packages.sh" <(echo javac default-jdk-headless) ;;
         nodejs)
             provide BIZRA_NODEJS tools/servers/nodejs.sh
             export PATH=$BIZRA_NODEJS:$PATH

@@ -13,6 +13,13 @@ runs:
       with:
         go-version-file: tools/cluster/go.mod
         cache-dependency-path: tools/cluster/go.sum
+    - uses: actions/setup-python@v5
+      with:
+        python-version-file: .python-version
+    - uses: actions/setup-java@v4
+      with:
+        distribution: temurin
+        java-version: 25
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

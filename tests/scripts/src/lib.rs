@@ -126,16 +126,15 @@ impl Machine {
         {
             machine.install(program, "")?;
         }
-        for program in
-            ["curl", "mvn", "pgrep", "pip3", "pkg-config", "prometheus", "promtool", "redis-check-rdb", "unzip"]
-        {
+        for program in ["curl", "mvn", "pgrep", "pkg-config", "prometheus", "promtool", "redis-check-rdb", "unzip"] {
             machine.install(program, "")?;
         }
-        machine.install("java", "echo 'openjdk version \"21.0.1\" 2023-10-17' >&2")?;
-        machine.install("node", "echo v22.0.0")?;
+        machine.install("java", "echo 'openjdk version \"25.0.3\" 2026-04-21' >&2")?;
+        machine.install("node", "echo v26.0.0")?;
+        machine.install("python3", "echo Python 3.14.0")?;
         machine.install("npm", "")?;
         machine.install("openssl", "")?;
-        machine.install("go", "case $2 in GOVERSION) echo go1.26.8 ;; GOTOOLCHAIN) echo auto ;; esac")?;
+        machine.install("go", "case $2 in GOVERSION) echo go1.27.5 ;; GOTOOLCHAIN) echo auto ;; esac")?;
         Ok(machine)
     }
 

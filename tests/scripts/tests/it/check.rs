@@ -94,12 +94,14 @@ fn a_path_with_spaces_is_reported() {
 #[test]
 fn prerequisites_of_the_tests_stop_only_the_tests() {
     let machine = Machine::complete().unwrap();
-    machine.install("java", "echo 'openjdk version \"11.0.2\" 2019-01-15' >&2").unwrap();
+    machine.install("java", "echo 'openjdk version \"21.0.1\" 2023-10-17' >&2").unwrap();
+    machine.install("python3", "echo Python 3.11.2").unwrap();
     machine.remove("redis-check-rdb").unwrap();
     // The package lists exist, but have no candidate.
     machine.install("apt-cache", "echo ' 500 main amd64 Packages'; echo ' Candidate: (none)'").unwrap();
     let output = check(&machine, "scripts/check.sh test-system", false);
-    assert_reports(&output, "Java 11 is older than 17", "first in PATH");
+    assert_reports(&output, "no Java 25 or later", "first in PATH");
+    assert_reports(&output, "no Python 3.14 or later", "first in PATH");
     assert_reports(&output, "apt has no package called redis-tools", "apt-get update");
     check(&machine, "scripts/check.sh demo", true);
 }

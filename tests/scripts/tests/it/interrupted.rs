@@ -40,7 +40,7 @@ fn testing(machine: &Machine) -> Child {
     )
     .unwrap();
     machine.install("cargo", "touch \"$HOME/compiling\"; sleep 1000").unwrap();
-    machine.install("go", "[[ $1 != build ]] && echo go1.26.8 || sleep 1000").unwrap();
+    machine.install("go", "[[ $1 != build ]] && echo go1.27.5 || sleep 1000").unwrap();
     // Restore SIGINT, which is ignored if the tests run in the background.
     let mut command = machine.command("exec env --default-signal=INT BIZRA_CLUSTER_SOURCE=1 make test");
     let child =

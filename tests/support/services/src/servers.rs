@@ -178,7 +178,7 @@ allocate_tokens_for_local_replication_factor: 1
     let jars = named("BIZRA_CASSANDRA");
     let agent = std::fs::read_dir(&jars).unwrap().map(|jar| jar.unwrap().path());
     let mut agent = agent.filter(|jar| jar.file_name().unwrap().to_string_lossy().starts_with("jamm-"));
-    let mut command = Command::new("java");
+    let mut command = Command::new(named("BIZRA_CASSANDRA_JAVA"));
     command.args(EXPORTS.map(|package| format!("--add-exports={package}=ALL-UNNAMED")));
     command.args(OPENS.map(|package| format!("--add-opens={package}=ALL-UNNAMED")));
     command.args(["-Xms128m", "-Xmx320m", "-Xss512k", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]);

@@ -78,7 +78,7 @@ fn the_java_example_pays_once() {
     let classes = tempfile::tempdir().unwrap();
     let source = repository().join("examples/payment-service/Pay.java");
     output_of(
-        Command::new("javac").args(["--release", "17", "-Xlint", "-Werror", "-d"]).arg(classes.path()).arg(source),
+        Command::new("javac").args(["--release", "25", "-Xlint", "-Werror", "-d"]).arg(classes.path()).arg(source),
     );
 
     example_pays_once(|| {
