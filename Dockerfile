@@ -9,7 +9,7 @@
 #
 # Needs BuildKit or buildah. The last stage runs no command, so the base image needs no shell or tools.
 ARG BASE_IMAGE=debian:bookworm-slim
-ARG BUILDER_IMAGE=rust:1.95-bookworm
+ARG BUILDER_IMAGE=rust:1.100-bookworm
 # source or prebuilt
 ARG BINARIES=source
 

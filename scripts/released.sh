@@ -22,7 +22,8 @@ if [[ ! -x $binary ]]; then
     mkdir "$source"
     # With the commit's modification times, Cargo would take another release's crates as current.
     git -C "$root" archive "$1" | tar --extract --touch --directory "$source"
-    # Use this checkout's development profile and prebuilt libraries.
+    # Use this checkout's toolchain, development profile and prebuilt libraries.
+    cp "$root/rust-toolchain.toml" "$source/"
     awk '/^\[/ { wanted = /^\[profile\.dev/ } wanted' "$root/Cargo.toml" >"$source/profile.toml"
     (cd "$source" && CARGO_INCREMENTAL=0 RUSTC_WORKSPACE_WRAPPER='' cargo build --locked --target-dir target \
         --package "$program" --bin "$program" --config profile.toml --config "$root/.cargo/native.toml") >&2

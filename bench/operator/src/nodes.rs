@@ -88,11 +88,14 @@ impl Nodes {
     ) {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_slice(operator_ca.as_bytes()).unwrap()).unwrap();
-        let verifier = WebPkiClientVerifier::builder(Arc::new(roots)).build().unwrap();
+        let provider = Arc::new(bizra_tls::provider());
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).build().unwrap();
         let chain = vec![CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap()];
         let tls_key = PrivateKeyDer::from_pem_slice(tls_key.serialize_pem().as_bytes()).unwrap();
-        let mut tls =
-            ServerConfig::builder().with_client_cert_verifier(verifier).with_single_cert(chain, tls_key).unwrap();
+        let mut tls = bizra_tls::server(rustls::DEFAULT_VERSIONS)
+            .with_client_cert_verifier(verifier)
+            .with_single_cert(chain, tls_key)
+            .unwrap();
         tls.alpn_protocols = vec![b"h2".to_vec()];
         tls.session_storage = Arc::new(NoServerSessionStorage {});
         tls.send_tls13_tickets = 0;

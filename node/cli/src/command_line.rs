@@ -241,7 +241,7 @@ impl Command {
         match self {
             Self::Run(command) => command.run().await,
             Self::Devnet(command) => command.run().await,
-            Self::Keygen(command) => command.run().await,
+            Self::Keygen(command) => command.run(),
             Self::Address(command) => command.run(),
             Self::Genesis(command) => command.run(),
             Self::Tx(command) => command.run().await,
@@ -269,7 +269,7 @@ impl Command {
             Self::InitKey(command) => command.run(),
             Self::InitGenesis(command) => command.run().await,
             Self::Metrics(command) => command.run(),
-            Self::Completions(command) => command.run(CommandLine::definition(std::env::args_os().next())).await,
+            Self::Completions(command) => command.run(CommandLine::definition(std::env::args_os().next())),
         }
     }
 }

@@ -72,7 +72,7 @@ fn template(definition: &Command) -> String {
     for Group { heading, commands, .. } in GROUPS {
         let mut rows = String::new();
         for command in commands.iter().filter_map(|name| definition.find_subcommand(name)).filter(is_visible) {
-            let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+            let about = command.get_about().map_or_default(ToString::to_string);
             // Writing to a string cannot fail.
             let _ = writeln!(rows, "  {literal}{:width$}{literal:#}  {about}", command.get_name());
         }

@@ -43,5 +43,5 @@ fn an_unsupervised_spawn_is_found() {
     for code in ["tokio::spawn(run())", "Builder::new()\n.spawn(|| ())", "set.spawn_local(a)", "a.map(tokio::spawn)"] {
         assert_eq!(unsupervised_spawns(code).len(), 1, "{code}");
     }
-    assert!(unsupervised_spawns("set.spawn(\n crate::supervision::permanent(\"a\", run()))").is_empty());
+    assert_eq!(unsupervised_spawns("set.spawn(\n crate::supervision::permanent(\"a\", run()))"), Vec::<String>::new());
 }

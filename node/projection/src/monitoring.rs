@@ -160,7 +160,7 @@ async fn ready(State(metrics): State<Metrics>) -> Response {
     }
 
     // The operator copies the cause into the Network's status.
-    let cause = progress.failure.as_ref().map(|failure| format!("cause: {failure}\n")).unwrap_or_default();
+    let cause = progress.failure.as_ref().map_or_default(|failure| format!("cause: {failure}\n"));
     let text = format!("the last block in the store is older than a minute\n{cause}");
     (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
 }

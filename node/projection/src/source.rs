@@ -137,7 +137,7 @@ impl Source {
             return Ended::Pruned(chain.oldest_height);
         }
 
-        let parent_hash = last.hash.map(|hash| hash.0.to_vec()).unwrap_or_default();
+        let parent_hash = last.hash.map_or_default(|hash| hash.0.to_vec());
         let request = v1::BlocksRequest { from_height: wanted, parent_hash, history_only: false };
         let mut parts = match EventsClient::new(channel).blocks(request).await {
             Ok(parts) => parts.into_inner(),

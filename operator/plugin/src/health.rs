@@ -135,7 +135,7 @@ pub(super) fn evaluate(network: &Network, nodes: &[Node], operator: &Operator) -
     let metadata = &network.metadata;
     let status = network.status.clone().unwrap_or_default();
     let samples: Vec<&[NodeMetrics; 2]> = nodes.iter().filter_map(|node| node.samples.as_ref().ok()).collect();
-    let members = status.peering.as_ref().map(|peering| peering.members.clone()).unwrap_or_default();
+    let members = status.peering.as_ref().map_or_default(|peering| peering.members.clone());
     let power = sampled_power(&samples).or_else(|| reported_power(&status.quorum));
 
     let mut troubles = Vec::new();
@@ -313,8 +313,7 @@ fn node_problem(node: &Node, others_respond: bool) -> Option<String> {
     let conditions = node.object.status.as_ref().map_or(&[][..], |status| &status.conditions);
     let operator_note = find(conditions, condition::DEGRADED)
         .or_else(|| find(conditions, condition::READY).filter(|ready| ready.status != "True"))
-        .map(|condition| format!("; the operator reports: {}", condition.message))
-        .unwrap_or_default();
+        .map_or_default(|condition| format!("; the operator reports: {}", condition.message));
     match &node.samples {
         Err(_) if !others_respond && operator_note.is_empty() => None,
         Err(error) => Some(format!("{name} cannot be queried: {error}{operator_note}")),

@@ -106,7 +106,7 @@ pub async fn import(
     let file = std::fs::read_to_string(&path).map_err(|error| invalid(&error))?;
     let parsed = Genesis::parse(file.as_bytes()).map_err(|error| invalid(&error))?;
 
-    let first = parsed.validators.first().map(|validator| validator.name.as_str()).unwrap_or_default();
+    let first = parsed.validators.first().map_or_default(|validator| validator.name.as_str());
     if parsed.validators.iter().all(|validator| validator.name != names::validator(network, 0)) {
         return Err(CommandError::Refused(format!(
             "the genesis names validator {first}, so it is not that of Network {network}; a Network must keep its name"

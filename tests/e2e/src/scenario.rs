@@ -149,7 +149,7 @@ impl Scenario {
     pub async fn wait_condition(&self, network: &str, type_: &str, reason: &str, seconds: u64) -> Result<String> {
         let api = self.api::<Network>();
         let find = |network: &Network| {
-            let conditions = network.status.as_ref().map(|status| status.conditions.clone()).unwrap_or_default();
+            let conditions = network.status.as_ref().map_or_default(|status| status.conditions.clone());
             conditions.into_iter().find(|c| c.type_ == type_ && c.status == "True" && c.reason == reason)
         };
         self.wait(&format!("network {network} has {type_}/{reason}"), seconds, || async {
@@ -158,7 +158,7 @@ impl Scenario {
         })
         .await?;
         let network = api.get(network).await?;
-        Ok(find(&network).map(|condition| condition.message).unwrap_or_default())
+        Ok(find(&network).map_or_default(|condition| condition.message))
     }
 
     /// Applies the pool `readers` of small full nodes for the network `demo`. `settings` overrides fields of its spec.

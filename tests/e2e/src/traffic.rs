@@ -84,8 +84,8 @@ impl Transport for Client {
     /// Each attempt signs its batch, because the nonce is read again after a failure.
     type Payment = ();
 
-    async fn prepare(&mut self) -> Option<()> {
-        (!self.targets.is_empty()).then_some(())
+    fn prepare(&mut self) -> impl Future<Output = Option<()>> {
+        std::future::ready((!self.targets.is_empty()).then_some(()))
     }
 
     async fn attempt(&mut self, (): &(), _: u32) -> Attempt {
@@ -128,7 +128,7 @@ impl Client {
         let nonces = next.nonce..next.nonce + TRANSFERS;
         let sign = |nonce| Transfer { nonce, ..next }.sign(&key).map_err(|error| Status::internal(error.to_string()));
         let transactions = nonces.clone().map(sign).collect::<Result<Vec<_>, _>>()?;
-        let last = transactions.last().map(|encoded| TransactionId::of(encoded).0.to_vec()).unwrap_or_default();
+        let last = transactions.last().map_or_default(|encoded| TransactionId::of(encoded).0.to_vec());
         submit(&mut ledger, transactions).await?;
         let wait_milliseconds = u32::try_from(REQUEST_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
         let query = GetTransactionRequest { transaction_id: last, wait_milliseconds };

@@ -76,8 +76,8 @@ impl RawDatabase {
         if let Some(family) = database.db.cf_handle("recent") {
             for entry in database.db.iterator_cf(family, IteratorMode::Start) {
                 let (_, transactions) = entry?;
-                let read = |bytes: &[u8]| Some((*bytes.first_chunk()?, number(bytes.get(32..40))));
-                database.recent.extend(transactions.chunks_exact(RECENT).filter_map(read));
+                let read = |bytes: &[u8; RECENT]| Some((*bytes.first_chunk()?, number(bytes.get(32..40))));
+                database.recent.extend(transactions.as_chunks().0.iter().filter_map(read));
             }
         }
         Ok(database)
@@ -128,8 +128,9 @@ impl RawDatabase {
         let (vote, rest) = value.get(1..).and_then(|value| value.split_at_checked(VOTE)).ok_or_else(malformed)?;
         let digest = vote[17..].try_into().map_err(|_| malformed())?;
         let vote = (number(vote.get(..8)), number(vote.get(8..16)), vote[16], digest);
-        let signatures = rest.get(2..).ok_or_else(malformed)?.chunks_exact(2 + 64);
+        let (signatures, _) = rest.get(2..).ok_or_else(malformed)?.as_chunks::<{ 2 + 64 }>();
         signatures
+            .iter()
             .map(|entry| {
                 let signature = entry[2..].try_into().map_err(|_| malformed())?;
                 Ok((number(entry.get(..2)) as usize, vote, signature))

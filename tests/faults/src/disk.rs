@@ -320,9 +320,9 @@ mod tests {
             assert!(!medium.flush(), "a flush after the cut must not be acknowledged");
             let left = medium.read(0, SECTORS * SECTOR_BYTES).unwrap();
             let old = |sector: usize| if sector < SECTORS / 2 { 2 } else { 1 };
-            let all = left.chunks_exact(SECTOR_BYTES).enumerate();
-            let forgotten = all.clone().filter(|(sector, bytes)| *bytes == [old(*sector); SECTOR_BYTES]).count();
-            let kept = all.filter(|(_, bytes)| *bytes == [4; SECTOR_BYTES]).count();
+            let all = left.as_chunks::<SECTOR_BYTES>().0.iter().enumerate();
+            let forgotten = all.clone().filter(|(sector, bytes)| **bytes == [old(*sector); SECTOR_BYTES]).count();
+            let kept = all.filter(|(_, bytes)| **bytes == [4; SECTOR_BYTES]).count();
             assert_eq!((forgotten as u64, forgotten + kept), (lost, SECTORS));
             some += u64::from(forgotten > 0 && kept > 0);
         }

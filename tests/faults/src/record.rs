@@ -42,7 +42,7 @@ impl RecordContents {
             if let Some(newest) = bodies.filter(|body| body.len() >= 25).max_by_key(|body| number(&body[..8])) {
                 let floor = (number(&newest[8..16]), number(&newest[16..24]));
                 record_contents.floor = record_contents.floor.max(floor);
-                for vote in newest[25..].chunks_exact(VOTE).take(usize::from(newest[24])) {
+                for vote in newest[25..].as_chunks::<VOTE>().0.iter().take(usize::from(newest[24])) {
                     let mut digest = [0; 32];
                     digest.copy_from_slice(&vote[17..49]);
                     record_contents.votes.insert((number(&vote[..8]), number(&vote[8..16]), vote[16], digest));

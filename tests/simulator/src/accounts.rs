@@ -78,7 +78,7 @@ pub(crate) fn transfer_to(
 ) -> Vec<u8> {
     let Some(chain) = chain() else { return Vec::new() };
     let transfer = Transfer { chain, nonce, fee, expiry_height, recipient, amount, memo: &[] };
-    transfer.sign(&BOOK.keys[from].0).map(|bytes| bytes.to_vec()).unwrap_or_default()
+    transfer.sign(&BOOK.keys[from].0).map_or_default(|bytes| bytes.to_vec())
 }
 
 /// Returns a transfer from [`ZERO_ADDRESS`] with a signature of zeros, which ZIP-215 accepts.
@@ -96,12 +96,12 @@ pub(crate) fn transfer_from_zero(to: usize, nonce: u64, expiry_height: u64) -> V
 pub(crate) fn ballot(owner: usize, nonce: u64, expiry_height: u64, ballot: &Ballot) -> Vec<u8> {
     let Some(chain) = chain() else { return Vec::new() };
     let terms = Terms { chain, nonce, fee: 1, expiry_height };
-    terms.sign_ballot(ballot, &BOOK.keys[owner].0).map(|bytes| bytes.to_vec()).unwrap_or_default()
+    terms.sign_ballot(ballot, &BOOK.keys[owner].0).map_or_default(|bytes| bytes.to_vec())
 }
 
 /// A signed operation of an owner.
 pub(crate) fn operation(owner: usize, nonce: u64, expiry_height: u64, operation: &Operation) -> Vec<u8> {
     let Some(chain) = chain() else { return Vec::new() };
     let terms = Terms { chain, nonce, fee: 1, expiry_height };
-    terms.sign(operation, &BOOK.keys[owner].0).map(|bytes| bytes.to_vec()).unwrap_or_default()
+    terms.sign(operation, &BOOK.keys[owner].0).map_or_default(|bytes| bytes.to_vec())
 }

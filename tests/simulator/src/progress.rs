@@ -38,7 +38,7 @@ impl Progress {
             return None;
         }
         state.next_line = now + INTERVAL;
-        let total = self.total.map(|total| format!(" of {total}")).unwrap_or_default();
+        let total = self.total.map_or_default(|total| format!(" of {total}"));
         Some(format!("{}{total} {}", state.count, self.unit))
     }
 }

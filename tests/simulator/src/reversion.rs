@@ -71,7 +71,7 @@ impl World {
         self.await_detection(&nodes);
         self.start_isolated(&nodes, 500);
 
-        self.reversion.take().map(|reversion| reversion.violations).unwrap_or_default()
+        self.reversion.take().map_or_default(|reversion| reversion.violations)
     }
 
     /// Chooses a random subset, which is often large.

@@ -221,7 +221,7 @@ impl Testbed {
     }
 
     fn after_turn(&mut self, node: usize, output: Output) {
-        for change in self.nodes[node].as_ref().map(Participant::take_seen).unwrap_or_default() {
+        for change in self.nodes[node].as_ref().map_or_default(Participant::take_seen) {
             if let Change::Finalize(blocks, _) = change {
                 for block in blocks {
                     self.heights[node] = block.height.0;

@@ -29,7 +29,10 @@ impl Issued {
     pub fn server_config(&self) -> ServerConfig {
         let certificate = CertificateDer::from_pem_file(&self.certificate).unwrap();
         let key = PrivateKeyDer::from_pem_file(&self.key).unwrap();
-        ServerConfig::builder().with_no_client_auth().with_single_cert(vec![certificate], key).unwrap()
+        bizra_tls::server(rustls::DEFAULT_VERSIONS)
+            .with_no_client_auth()
+            .with_single_cert(vec![certificate], key)
+            .unwrap()
     }
 }
 

@@ -160,7 +160,7 @@ impl<'a> Comparison<'a> {
 
 impl Ratio {
     pub(super) fn print(&self) {
-        let value = self.value.map(|value| format!(": {value:.2}")).unwrap_or_default();
+        let value = self.value.map_or_default(|value| format!(": {value:.2}"));
         println!("  {}{value}", self.what);
     }
 

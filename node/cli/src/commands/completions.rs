@@ -17,8 +17,7 @@ pub struct CompletionsCommand {
 
 impl CompletionsCommand {
     /// Prints the script for `command`, the definition of the binary's whole command line.
-    #[allow(clippy::unused_async)] // Keeps the same signature as the other commands.
-    pub async fn run(self, mut command: Command) -> Result<(), CliError> {
+    pub fn run(self, mut command: Command) -> Result<(), CliError> {
         let name = command.get_name().to_owned();
         // Generate into memory first, because `generate` panics on a write error.
         let mut script = Vec::new();

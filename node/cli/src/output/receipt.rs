@@ -123,7 +123,7 @@ impl Receipt {
         let failure = escape(self.failure.as_ref()?);
         let Some(index) = self.failed_action else { return Some(failure) };
         let kind = self.actions.get(index as usize).and_then(|action| action["kind"].as_str());
-        Some(format!("{failure} in action {index}{}", kind.map(|kind| format!(" ({kind})")).unwrap_or_default()))
+        Some(format!("{failure} in action {index}{}", kind.map_or_default(|kind| format!(" ({kind})"))))
     }
 
     fn text(&self) -> String {
@@ -146,7 +146,7 @@ impl Receipt {
             progress(self.details.join("\n\n"));
         }
         let Some(cause) = self.cause() else { return Ok(()) };
-        let remedy = self.failure.as_deref().and_then(remedy).map(|remedy| format!("; {remedy}")).unwrap_or_default();
+        let remedy = self.failure.as_deref().and_then(remedy).map_or_default(|remedy| format!("; {remedy}"));
         Err(CliError::Failed(format!("the transaction failed: {cause}{remedy}")))
     }
 }

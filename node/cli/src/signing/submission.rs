@@ -272,7 +272,7 @@ impl SubmissionArgs {
 
         let advice = match stored_id {
             Some(id) => format!("It may still be executed. Repeat the command with --id {id:?}, or run `tx cancel`"),
-            None => signed.map(|(id, nonce)| retry_advice(*id, &format!("use `--nonce {nonce}`"))).unwrap_or_default(),
+            None => signed.map_or_default(|(id, nonce)| retry_advice(*id, &format!("use `--nonce {nonce}`"))),
         };
         Err(CliError::Failed(cause + &advice))
     }

@@ -33,7 +33,7 @@ macro_rules! liar {
                 let id = TransactionId::of(&request.transactions[0]);
                 let mut response = self.node.ledger().submit(request).await?;
                 let count_down = |left: u32| left.checked_sub(1);
-                if self.lies_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_ok() {
+                if self.lies_left.try_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_ok() {
                     self.node.receipt(id, Duration::from_mins(1)).await.unwrap();
                     response.get_mut().admissions[0].rejection = self.rejection.to_owned();
                 }

@@ -73,10 +73,8 @@ fn root_store(certificates: Vec<CertificateDer<'static>>) -> RootCertStore {
 }
 
 fn tls(files: &TlsFiles, verification: Verification) -> Result<ClientConfig, TlsError> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let algorithms = provider.signature_verification_algorithms;
-    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let builder = builder.map_err(|error| refused(&error))?;
+    let algorithms = bizra_tls::provider().signature_verification_algorithms;
+    let builder = bizra_tls::client(rustls::DEFAULT_VERSIONS);
 
     let builder = match (verification, files.ca()) {
         (Verification::Full, _) | (Verification::Opportunistic, Some(_)) => {

@@ -73,7 +73,7 @@ impl Registry {
 
     /// Registers a collector that computes its own values.
     pub fn register(&self, collector: Box<dyn Collector>) -> Result<(), prometheus::Error> {
-        let labels = collector.desc().first().map(|metric| metric.variable_labels.join(", ")).unwrap_or_default();
+        let labels = collector.desc().first().map_or_default(|metric| metric.variable_labels.join(", "));
         let rows: Vec<String> = collector.collect().iter().map(|family| table_row(family, &labels)).collect();
 
         self.metrics.register(collector)?;

@@ -235,7 +235,7 @@ impl Ledger for LedgerService {
             let id = TransactionId(fixed(&request.transaction_id, "a transaction id")?);
             let wait = Duration::from_millis(request.wait_milliseconds.into());
             let found = self.api.transaction(id, wait).await?;
-            let transaction = found.encoded.map(Vec::from).unwrap_or_default();
+            let transaction = found.encoded.map_or_default(Vec::from);
             Ok(v1::GetTransactionResponse { receipt: Some(found.receipt.into()), transaction })
         })
         .await
@@ -268,7 +268,7 @@ impl Ledger for LedgerService {
                 view: block.view,
                 epoch: block.header.epoch.0,
                 checkpoint: Some(checkpoint_message(block.header.checkpoint)),
-                next_validators: block.header.boundary.map(|next| next.validators.0.to_vec()).unwrap_or_default(),
+                next_validators: block.header.boundary.map_or_default(|next| next.validators.0.to_vec()),
                 proposer: block.header.proposer.0.into(),
                 proposed_view: block.header.view.0,
             })
@@ -372,7 +372,7 @@ impl From<Admission> for v1::Admission {
             Ok(()) => (String::new(), String::new()),
             Err(rejection) => (rejection.reason().to_owned(), rejection.to_string()),
         };
-        Self { transaction_id: admission.id.map(|id| id.0.to_vec()).unwrap_or_default(), rejection, message }
+        Self { transaction_id: admission.id.map_or_default(|id| id.0.to_vec()), rejection, message }
     }
 }
 

@@ -47,7 +47,7 @@ impl Events for EventsService {
 
         let heartbeat = move |pause: Pause, cursor: Option<&Cursor>| {
             if wants_cursors {
-                return Some(cursor.map(progress).unwrap_or_default());
+                return Some(cursor.map_or_default(progress));
             }
             (wants_heartbeats && pause == Pause::Idle).then(v1::Event::default)
         };
@@ -77,7 +77,7 @@ impl Events for EventsService {
 /// A heartbeat that carries a cursor.
 fn progress(cursor: &Cursor) -> v1::Event {
     let Position { height, index } = cursor.position;
-    let block_hash = cursor.block.map(|block| block.0.to_vec()).unwrap_or_default();
+    let block_hash = cursor.block.map_or_default(|block| block.0.to_vec());
     v1::Event { height, index, block_hash, ..v1::Event::default() }
 }
 

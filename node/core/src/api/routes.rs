@@ -177,7 +177,7 @@ async fn index(headers: HeaderMap) -> Response {
 async fn unknown_path(uri: Uri) -> Response {
     let path: String = uri.path().split('/').filter(|part| !part.is_empty()).flat_map(|part| ["/", part]).collect();
     if path.len() < uri.path().len() && !path.is_empty() {
-        let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+        let query = uri.query().map_or_default(|query| format!("?{query}"));
         return Redirect::permanent(&format!("{path}{query}")).into_response();
     }
     Problem::new(StatusCode::NOT_FOUND, "NotFound", "unknown path; /v1 lists the available routes").into_response()

@@ -50,7 +50,7 @@ impl BlockReader for Blocks {
     }
 
     fn finalized(&self) -> (Height, Digest) {
-        self.blocks.lock().unwrap().last().map(|block| (block.header.height, block.hash)).unwrap_or_default()
+        self.blocks.lock().unwrap().last().map_or_default(|block| (block.header.height, block.hash))
     }
 
     fn batch(&self, digest: &Digest) -> Result<Option<Batch>, StorageError> {

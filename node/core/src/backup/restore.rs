@@ -416,7 +416,7 @@ impl<'a> Restore<'a> {
             }
         };
 
-        let defect = self.defects.first().map(|defect| format!("{defect}; ")).unwrap_or_default();
+        let defect = self.defects.first().map_or_default(|defect| format!("{defect}; "));
         let height = self.extent.height;
         let remedy = self.remedy(next);
         Err(BackupError::Incomplete(format!("{defect}{cause}, but the chain reached height {height}; {remedy}")))

@@ -79,14 +79,7 @@ impl RecordFile {
             return Err(RecordError::Size(whole_blocks as u64).into());
         }
 
-        let blocks: Vec<Box<[u8; BLOCK_BYTES]>> = bytes
-            .chunks_exact(BLOCK_BYTES)
-            .map(|chunk| {
-                let mut block = Box::new([0; BLOCK_BYTES]);
-                block.copy_from_slice(chunk);
-                block
-            })
-            .collect();
+        let blocks: Vec<Box<[u8; BLOCK_BYTES]>> = bytes.as_chunks().0.iter().copied().map(Box::new).collect();
         let record = SigningRecord::open(binding, &blocks)?;
         Ok((file, record))
     }

@@ -271,7 +271,7 @@ fn start_driver(setup: ConsensusSetup) -> Result<(EventLoop, Output), ConsensusE
     let (record_file, record) = open_checked_record(&setup)?;
     let ConsensusSetup { genesis, restarts, versions, store, metrics, .. } = setup;
     let epoch_blocks = genesis.genesis.parameters.epoch_blocks;
-    let restart_height = restarts.last().map(|restart| restart.block.height).unwrap_or_default();
+    let restart_height = restarts.last().map_or_default(|restart| restart.block.height);
 
     let chain = ChainId::new(&genesis.genesis.chain_id).ok_or(ConsensusError::ChainId)?;
     let DriverInbox { sender: inputs, receiver: results } = setup.inbox;

@@ -107,7 +107,7 @@ pub(super) fn publish(
                 node_name: peer.name,
                 connected: peer.connected,
                 finalized_height: driver.reported_height(peer.id.0).0,
-                public_key: peer.public_key.map(hex::encode).unwrap_or_default(),
+                public_key: peer.public_key.map_or_default(hex::encode),
             })
             .collect();
     });

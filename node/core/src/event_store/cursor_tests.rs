@@ -74,7 +74,7 @@ async fn a_subscriptions_cursor_always_resumes_with_exactly_the_undelivered_even
             let mut subscription = log.subscribe(request.clone(), |events| events.len()).await.unwrap();
             loop {
                 let after = Some(subscription.cursor().unwrap().clone());
-                assert!(collect(&log, SubscriptionRequest { after, ..request.clone() }).await.unwrap() == rest);
+                assert_eq!(collect(&log, SubscriptionRequest { after, ..request.clone() }).await.unwrap(), rest);
                 let Some(count) = subscription.next().await else { break };
                 rest.drain(..count.unwrap());
             }

@@ -105,7 +105,7 @@ fn events_are_the_same_after_restarts_lost_turns_and_catching_up_in_other_steps(
         other.run_to(height);
         other = other.reopen(height % 2 == 0);
     }
-    assert!(all(&other) == events);
+    assert_eq!(all(&other), events);
 
     // A node that catches up commits many blocks at once.
     let folder = tempfile::tempdir().unwrap();
@@ -264,7 +264,7 @@ async fn whole_blocks_yield_the_same_events_and_tampering_is_detected() {
             blocks.push(whole);
         }
     }
-    assert!(events == all(&chain));
+    assert_eq!(events, all(&chain));
     assert_eq!((blocks.len(), blocks[0].finalized_height), (120, 120));
 
     // Readers can resume at any height of the chain that they know.
@@ -272,8 +272,8 @@ async fn whole_blocks_yield_the_same_events_and_tampering_is_detected() {
     let mut assembler = Assembler::new(GENESIS_HASH, 80, Some(parent));
     let later = parts(81, Some(parent)).await.unwrap();
     let later: Vec<_> = later.into_iter().filter_map(|part| assembler.take(part).unwrap()).collect();
-    assert!(later == blocks[80..]);
-    assert!(parts(121, Some(blocks[119].hash)).await.unwrap().is_empty());
+    assert_eq!(later, blocks[80..]);
+    assert_eq!(parts(121, Some(blocks[119].hash)).await.unwrap(), []);
     for height in [81, 121] {
         let other = parts(height, Some(Digest([1; 32]))).await;
         assert!(matches!(other, Err(EventError::OtherChain { .. })), "{height}");
@@ -318,12 +318,12 @@ async fn a_subscription_from_any_position_has_every_later_event_once_and_in_orde
     chain.run_to(40);
     let (_writer, log) = log(&chain);
     let events = all(&chain);
-    assert!(collect(&log, from(0, 0)).await.unwrap() == events);
+    assert_eq!(collect(&log, from(0, 0)).await.unwrap(), events);
     for start in (0..events.len()).step_by(17) {
         let Position { height, index } = events[start].position;
-        assert!(collect(&log, from(height, index)).await.unwrap() == events[start..]);
+        assert_eq!(collect(&log, from(height, index)).await.unwrap(), events[start..]);
         let after = SubscriptionRequest { after: Some(events[start].position.into()), ..from(1, 0) };
-        assert!(collect(&log, after).await.unwrap() == events[start + 1..]);
+        assert_eq!(collect(&log, after).await.unwrap(), events[start + 1..]);
     }
     let types = ["Transferred", "BlockFinalized"];
     let filter = Filter::parse(types, None, None).unwrap();
@@ -346,7 +346,7 @@ async fn positions_that_cannot_be_read_are_refused_with_a_reason() {
     assert!(log.subscribe(from(41, 0), |events| events).await.is_ok(), "the next block");
     // A client that sees a receipt before the writer announces its block can read that block's events immediately.
     chain.run_to(42);
-    assert!(collect(&log, from(42, 0)).await.unwrap()[0].position == Position { height: 42, index: 0 });
+    assert_eq!(collect(&log, from(42, 0)).await.unwrap()[0].position, Position { height: 42, index: 0 });
 
     let mut writes = chain.database.writes();
     (1..20).for_each(|height| chain.blocks.prune(&mut writes, Height(height)).unwrap());
@@ -415,7 +415,7 @@ async fn a_follower_sees_no_gap_and_a_slow_subscriber_blocks_no_other() {
     }
     let (chain, writer) = ordering.await.unwrap();
     let events = all(&chain);
-    assert!(seen == events);
+    assert_eq!(seen, events);
     assert!(seen_live.iter().eq(events.iter().filter(|event| event.position.height > 10)));
     // When the node stops, every subscription ends with an error.
     drop(writer);

@@ -96,7 +96,7 @@ impl Certificates {
 
 /// The DNS names of a certificate that TLS has already verified; empty if it cannot be parsed.
 pub fn dns_names(certificate: &CertificateDer<'_>) -> Vec<String> {
-    parse_der(certificate).map(|parsed| names_of(&parsed)).unwrap_or_default()
+    parse_der(certificate).map_or_default(|parsed| names_of(&parsed))
 }
 
 fn names_of(certificate: &X509Certificate<'_>) -> Vec<String> {

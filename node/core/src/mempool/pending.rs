@@ -44,7 +44,7 @@ struct Pending {
     /// True if its sender had no other pending transaction when it was admitted.
     is_first: bool,
     /// Streams that submitted it.
-    sinks: SmallVec<[EventSink; 1]>,
+    sinks: SmallVec<EventSink, 1>,
 }
 
 impl Pending {

@@ -54,7 +54,7 @@ impl Budget {
         let cost = nanoseconds(bytes, self.bytes_per_second);
         let after = |paid_back: u64| paid_back.max(now).saturating_add(cost);
         // The closure always returns `Some`, so both arms hold the previous value.
-        let before = match self.paid_back.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |at| Some(after(at))) {
+        let before = match self.paid_back.try_update(Ordering::Relaxed, Ordering::Relaxed, |at| Some(after(at))) {
             Ok(before) | Err(before) => before,
         };
         after(before).saturating_sub(now).saturating_sub(self.burst_nanoseconds)

@@ -231,7 +231,7 @@ async fn admit(socket: TcpStream, authentication: Authentication, limits: &Conne
     let mut stream = TlsAcceptor::from(config).accept(socket).await?;
 
     let (_, session) = stream.get_ref();
-    let names = session.peer_certificates().and_then(|chain| chain.first()).map(dns_names).unwrap_or_default();
+    let names = session.peer_certificates().and_then(|chain| chain.first()).map_or_default(dns_names);
     let exporter = session
         .export_keying_material(Exporter::default(), EXPORTER_LABEL, None)
         .map_err(|error| io::Error::other(format!("the connection has no exporter: {error}")))?;

@@ -67,7 +67,6 @@ impl TlsMaterial {
         node_name: &str,
         interval: Duration,
     ) -> Result<Self, IdentityError> {
-        install_provider();
         let prepared = prepare(Certificates::load(&files, &key, node_name)?, &key)?;
         let (sender, current) = watch::channel(Arc::new(prepared));
         tokio::spawn(crate::supervision::permanent(
@@ -99,12 +98,6 @@ impl TlsMaterial {
     pub(super) fn client(&self) -> Arc<ClientConfig> {
         Arc::clone(&self.current.borrow().client)
     }
-}
-
-/// Installs ring as the process's cryptography provider. Safe to call repeatedly.
-pub fn install_provider() {
-    // The only error is that a provider is installed already.
-    let _ = rustls::crypto::ring::default_provider().install_default();
 }
 
 async fn renew(
@@ -150,9 +143,10 @@ fn prepare(certificates: Certificates, key: &TlsKey) -> Result<Prepared, Identit
 /// A server configuration that requires a client certificate from one of these CAs.
 fn server_config(certificate_pem: &str, key: &TlsKey, client_ca_pem: &str) -> Result<Arc<ServerConfig>, IdentityError> {
     let roots = Arc::new(authorities(client_ca_pem)?);
-    let verifier = WebPkiClientVerifier::builder(roots).build().map_err(|error| failed(&error))?;
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots, Arc::new(bizra_tls::provider()));
+    let verifier = verifier.build().map_err(|error| failed(&error))?;
     let (chain, secret) = identity(certificate_pem, key)?;
-    let mut config = ServerConfig::builder_with_protocol_versions(VERSIONS)
+    let mut config = bizra_tls::server(VERSIONS)
         .with_client_cert_verifier(verifier)
         .with_single_cert(chain, secret)
         .map_err(|error| failed(&error))?;
@@ -164,7 +158,7 @@ fn server_config(certificate_pem: &str, key: &TlsKey, client_ca_pem: &str) -> Re
 /// A client configuration that requires a server certificate from one of these CAs and presents the node's certificate.
 fn client_config(certificate_pem: &str, key: &TlsKey, ca_pem: &str) -> Result<Arc<ClientConfig>, IdentityError> {
     let (chain, secret) = identity(certificate_pem, key)?;
-    let mut config = ClientConfig::builder_with_protocol_versions(VERSIONS)
+    let mut config = bizra_tls::client(VERSIONS)
         .with_root_certificates(authorities(ca_pem)?)
         .with_client_auth_cert(chain, secret)
         .map_err(|error| failed(&error))?;
@@ -224,7 +218,6 @@ mod tests {
             certificate
         };
         issue();
-        install_provider();
         let first = prepare(Certificates::load(&files, &key, "node").unwrap(), &key).unwrap();
         let (sender, mut current) = watch::channel(Arc::new(first));
         tokio::spawn(renew(files.clone(), key, "node".to_owned(), sender, Duration::from_millis(10)));

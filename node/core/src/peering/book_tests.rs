@@ -44,7 +44,7 @@ fn the_newest_record_of_a_key_wins_and_is_offered_once() {
         book.insert(record(&key, sequence, None), NOW).unwrap();
     }
     assert_eq!(book.since(0), [record(&key, 7, None).bytes]);
-    assert!(book.since(book.version()).is_empty());
+    assert_eq!(book.since(book.version()), Vec::<Bytes>::new());
 }
 
 #[test]

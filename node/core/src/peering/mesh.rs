@@ -22,7 +22,7 @@ pub(super) fn strongest_group(members: &[(Key, u64)], in_conflict: impl Fn(&Key,
 }
 
 fn indices(group: Group) -> impl Iterator<Item = usize> {
-    (0..(Group::BITS - group.leading_zeros()) as usize).filter(move |index| (group >> index) & 1 == 1)
+    (0..group.bit_width() as usize).filter(move |index| (group >> index) & 1 == 1)
 }
 
 struct Search<'a> {

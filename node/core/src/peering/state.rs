@@ -167,7 +167,7 @@ impl State {
     }
 
     pub(super) fn own_record(&self) -> Bytes {
-        self.book.get(&self.own_key).map(|record| record.bytes.clone()).unwrap_or_default()
+        self.book.get(&self.own_key).map_or_default(|record| record.bytes.clone())
     }
 
     /// Stores a record. Succeeds if its key is admitted.

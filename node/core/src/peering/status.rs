@@ -64,9 +64,9 @@ fn node(state: &State, links: &Links<'_>, excluded: &[Key], key: &Key, now: Inst
     PeeringNode {
         node_name: name.cloned().unwrap_or_default(),
         public_key: hex::encode(key),
-        owner: owner.map(|owner| owner.to_string()).unwrap_or_default(),
+        owner: owner.map_or_default(|owner| owner.to_string()),
         power: state.membership.power(key),
-        addresses: advertisement.map(|advertisement| advertisement.addresses.clone()).unwrap_or_default(),
+        addresses: advertisement.map_or_default(|advertisement| advertisement.addresses.clone()),
         availability: availability.into(),
         finalized_height: contact.report(now).map_or(0, |report| report.height),
         error: error.to_owned(),

@@ -137,7 +137,7 @@ impl Relay {
         let ledger = self.ledger.clone();
         let set = tokio::task::spawn_blocking(move || ledger.validator_set(None)).await;
         let members = match set {
-            Ok(Ok(set)) => set.map(|set| set.members).unwrap_or_default(),
+            Ok(Ok(set)) => set.map_or_default(|set| set.members),
             Ok(Err(error)) => return tracing::error!(%error, "cannot read the validator set"),
             Err(_) => return,
         };

@@ -124,7 +124,7 @@ impl Responder {
 }
 
 fn answer((_, Admission { id, result }): (u64, Admission)) -> RelayedAdmission {
-    let transaction_id = id.map(|id| id.0.to_vec()).unwrap_or_default();
+    let transaction_id = id.map_or_default(|id| id.0.to_vec());
     let (rejection, number) = result.err().map_or_else(Default::default, |why| (why.reason().to_owned(), why.number()));
     RelayedAdmission { transaction_id, rejection, number }
 }

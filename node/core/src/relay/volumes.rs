@@ -49,7 +49,7 @@ pub async fn guard_volumes(VolumeGuard { pool, ledger, network, connector, key, 
         let reader = ledger.clone();
         let set = tokio::task::spawn_blocking(move || reader.validator_set(None)).await;
         // The mempool reports a ledger that cannot be read.
-        let members = set.ok().and_then(Result::ok).flatten().map(|set| set.members).unwrap_or_default();
+        let members = set.ok().and_then(Result::ok).flatten().map_or_default(|set| set.members);
         let mut powers: HashMap<Key, u64> = members.iter().map(|member| (member.consensus_key, member.power)).collect();
         if !powers.contains_key(&key) {
             // The validators decide about the transactions that this node relays.

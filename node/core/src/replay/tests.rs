@@ -256,5 +256,5 @@ fn every_flipped_byte_of_every_kind_of_file_is_found_or_changes_nothing() {
         assert_eq!(counts[kind].1, 0, "{kind}");
     }
     assert!(counts["table"].0 > counts["table"].1);
-    assert!(content(folder.path()).unwrap() == intact);
+    assert_eq!(content(folder.path()).unwrap(), intact);
 }

@@ -50,7 +50,7 @@ fn a_snapshot_is_the_same_whenever_it_is_read() {
     assert_eq!((count(Section::Checkpoint), count(Section::Totals), count(Section::Block)), (1, 1, 65));
     let transactions = chain.executed.iter().take(64).filter(|(block, _)| !block.batches.is_empty()).count();
     assert_eq!(count(Section::Receipt), transactions, "a block has one transaction or none");
-    assert!(snapshot(&chain.database, 96) != items);
+    assert_ne!(snapshot(&chain.database, 96), items);
     assert!(read_snapshot(&chain.database, 65, |_| Ok::<_, StorageError>(())).is_err(), "no cut-off");
 }
 
@@ -67,11 +67,11 @@ fn a_receipt_that_was_replaced_after_the_cutoff_is_in_the_snapshot_as_it_was() {
     let mut writes = world.database.writes();
     writes.put(Family::Transactions, &id.0, &new).unwrap();
     writes.commit_unsynced().unwrap();
-    assert!(snapshot(&world.database, 32) != before);
+    assert_ne!(snapshot(&world.database, 32), before);
     let mut writes = world.database.writes();
     writes.put(Family::Ledger, &super::super::record::superseded_key(36, &id), &old).unwrap();
     writes.commit_unsynced().unwrap();
-    assert!(snapshot(&world.database, 32) == before);
+    assert_eq!(snapshot(&world.database, 32), before);
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn failures_of_older_versions_stay_blocked_and_are_the_only_receipts_in_snapshot
     writes.delete(Family::Ledger, b"indexed").unwrap();
     writes.commit_unsynced().unwrap();
     world.ledger = open_ledger(&world.database);
-    assert!(snapshot(&world.database, 64) == items);
+    assert_eq!(snapshot(&world.database, 64), items);
     let (_folder, joined) = import(&items);
     seal_snapshot(&joined, 64).unwrap();
     for (block, batches) in &world.executed[64..] {

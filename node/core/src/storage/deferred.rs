@@ -18,7 +18,7 @@ use super::account_cache::{AccountCache, cache_key};
 use super::recent::{Key as Id, Value as Receipt};
 
 /// A key or a value. Those of accounts and holdings fit without an allocation.
-pub type Slice = SmallVec<[u8; 36]>;
+pub type Slice = SmallVec<u8, 36>;
 
 /// A key's new value, or its deletion.
 pub(super) type Update = (Family, Slice, Option<Slice>);

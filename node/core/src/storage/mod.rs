@@ -284,13 +284,13 @@ impl Database {
         deferred.prefetch(family, &keys);
         for (place, key) in keys.iter().enumerate() {
             values.push(match deferred.get(family, key) {
-                Found::Here(value) => value.map(Slice::from_slice),
+                Found::Here(value) => value.map(Slice::from),
                 Found::NotDeferred => {
                     let recent = self.unsorted(family, key)?;
                     if recent.is_none() {
                         missing.push(place);
                     }
-                    recent.map(Slice::from_vec)
+                    recent.map(Slice::from)
                 }
             });
         }
@@ -302,7 +302,7 @@ impl Database {
         });
         for (&place, value) in missing.iter().zip(stored.into_iter().flatten()) {
             if let Some(value) = value.map_err(self.db.failed())? {
-                values[place] = self.resolve(family, keys[place], value.to_vec())?.map(Slice::from_vec);
+                values[place] = self.resolve(family, keys[place], value.to_vec())?.map(Slice::from);
             }
         }
         Ok(values)
@@ -332,7 +332,7 @@ impl Database {
             Ok((key, value.map(Vec::into_boxed_slice)))
         });
 
-        let unwritten = deferred.map(|deferred| deferred.sorted(family, from)).unwrap_or_default();
+        let unwritten = deferred.map_or_default(|deferred| deferred.sorted(family, from));
         let all = merge(unwritten.into_iter().map(Ok), written);
         // An entry without a value was deleted.
         Ok(all.filter_map(|item| item.map(|(key, value)| Some((key, value?))).transpose()))

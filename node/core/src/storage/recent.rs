@@ -228,7 +228,7 @@ mod tests {
         let database = Database::open(folder.path()).unwrap();
         check(&database, count, value);
         database.settle(Family::Transactions).unwrap();
-        assert!(database.recent.sorted(&[]).is_empty());
+        assert_eq!(database.recent.sorted(&[]), []);
         check(&database, count, value);
         drop(database);
         let database = Database::open(folder.path()).unwrap();

@@ -43,7 +43,7 @@ impl<'a> Writes<'a> {
         if family == Family::Transactions {
             self.receipts.push(recent::entry(key, value)?);
         } else if self.collects(family) {
-            self.updates.push((family, Slice::from_slice(key), Some(Slice::from_slice(value))));
+            self.updates.push((family, Slice::from(key), Some(Slice::from(value))));
         } else {
             // An unmerged run would shadow this value. Nodes write history with `put_history`.
             self.database.settle(family)?;
@@ -66,7 +66,7 @@ impl<'a> Writes<'a> {
     /// Removes a value, if it exists.
     pub fn delete(&mut self, family: Family, key: &[u8]) -> Result<(), StorageError> {
         if self.collects(family) {
-            self.updates.push((family, Slice::from_slice(key), None));
+            self.updates.push((family, Slice::from(key), None));
             return Ok(());
         }
         // This costs a running node nothing, because compaction removes its old receipts and history.

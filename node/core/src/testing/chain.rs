@@ -196,7 +196,7 @@ impl TestChain {
     /// Closes and reopens the database as a restart does, which flushes the write-ahead log to tables. With `lose`,
     /// first executes a block that is never committed.
     pub(crate) fn reopen(mut self, lose: bool) -> Self {
-        assert!(self.pending.is_empty());
+        assert_eq!(self.pending, []);
         if lose {
             let parent = &self.parent;
             let next =
@@ -254,7 +254,7 @@ impl TestChain {
         let schedule = Schedule { epoch_blocks: self.genesis.genesis.parameters.epoch_blocks };
         let named = self.restarts.consensus().named_snapshot(schedule, epoch, cutoff);
         let make = |(store, named): (&SnapshotStore, Height)| store.make(&self.database, named.0, 0).unwrap();
-        let snapshot = self.snapshots.as_ref().zip(named).map(make).unwrap_or_default();
+        let snapshot = self.snapshots.as_ref().zip(named).map_or_default(make);
         Boundary { validators: next.hash(), snapshot, version: Version(next.version) }
     }
 

@@ -260,7 +260,7 @@ impl Rows {
             | EventData::AssetMinted { .. }
             | EventData::AssetBurned { .. }
             | EventData::AssetClawedBack { .. } => {
-                data.movement().map(|moved| (Some(moved.party), moved.payer, moved.recipient)).unwrap_or_default()
+                data.movement().map_or_default(|moved| (Some(moved.party), moved.payer, moved.recipient))
             }
             not_an_action!() => return,
         };

@@ -72,7 +72,7 @@ impl CatchUp {
 
     pub(crate) fn note_height(&mut self, now: Millis, node: NodeIndex, height: Height, own: Height) {
         let is_lagging = own.0.saturating_sub(height.0) > LAGGING_BLOCKS;
-        let delayed_until = self.reports.get(&node).map(|report| report.delayed_until(now)).unwrap_or_default();
+        let delayed_until = self.reports.get(&node).map_or_default(|report| report.delayed_until(now));
         self.reports.insert(node, Report { height, arrived: now, is_lagging, delayed_until });
     }
 
@@ -82,7 +82,7 @@ impl CatchUp {
 
     /// Returns the height that a peer reported last, however long ago, or 0 if it has reported none.
     pub(crate) fn height(&self, node: NodeIndex) -> Height {
-        self.reports.get(&node).map(|report| report.height).unwrap_or_default()
+        self.reports.get(&node).map_or_default(|report| report.height)
     }
 
     /// Returns the last report of each peer, however old.

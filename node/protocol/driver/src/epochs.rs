@@ -153,7 +153,7 @@ pub(crate) fn core(
         protocol,
         signals: settings.versions.signal(protocol),
     };
-    let safety = record.map(|record| record.safety(epoch)).unwrap_or_default();
+    let safety = record.map_or_default(|record| record.safety(epoch));
     State::recover(config, anchor, anchor_certificate, records, safety)
 }
 

@@ -34,7 +34,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     pub(crate) fn build(&mut self, view: View, parent_digest: Digest, ancestors: &[Block]) -> Result<(), DiskError> {
         let batches = self.select(view, ancestors);
 
-        let parent = self.core.block(parent_digest).map(Parent::of).unwrap_or_default();
+        let parent = self.core.block(parent_digest).map_or_default(Parent::of);
         let Attested { checkpoint, boundary } = self.next_checkpoint(parent)?.unwrap_or_default();
         let equivocations = self.reportable(ancestors)?;
 

@@ -169,7 +169,7 @@ impl SigningRecord {
         self.next_sequence += 1;
 
         let overwritten = self.slots.remove(&sequence.saturating_sub(SLOTS));
-        for vote in overwritten.map(|slot| slot.votes).unwrap_or_default() {
+        for vote in overwritten.map_or_default(|slot| slot.votes) {
             self.votes.remove(&vote);
         }
         self.votes.extend(&new);

@@ -128,7 +128,7 @@ impl BlockAccounts {
 
     /// Returns the account in a slot.
     pub fn get(&self, Slot(index): Slot) -> Account {
-        self.touched.get(index as usize).map(|touched| touched.account).unwrap_or_default()
+        self.touched.get(index as usize).map_or_default(|touched| touched.account)
     }
 
     /// Returns the address of the account in a slot.

@@ -280,7 +280,7 @@ impl Executed {
             };
             self.effects.extend(context.effects.drain(..).map(|effect| (Moment::With(index), effect)));
 
-            let trace = transactions.get(position).map(|transaction| transaction.trace).unwrap_or_default();
+            let trace = transactions.get(position).map_or_default(|transaction| transaction.trace);
             self.receipts.push((Receipt { id, height, index, failure, failed_action, trace }, position));
         }
         Ok(())

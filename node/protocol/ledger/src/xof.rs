@@ -25,11 +25,10 @@ type State<S> = [u32x8<S>; 16];
 
 /// Whether this implementation is faster than the `blake3` crate, which computes 16 blocks at a time with AVX-512.
 pub(crate) fn is_faster() -> bool {
-    #[cfg(target_arch = "x86_64")]
-    if is_x86_feature_detected!("avx512vl") {
-        return false;
+    cfg_select! {
+        target_arch = "x86_64" => !is_x86_feature_detected!("avx512vl"),
+        _ => true,
     }
-    true
 }
 
 /// Fills `output` as `blake3::OutputReader::fill` does.

@@ -86,7 +86,7 @@ fn rows(schema: &Value, kind: &str, path: &str, described: &mut Described, page:
 
         let fields = json!([object["properties"], object["required"]]);
         let earlier = described.iter().find(|(other, _)| *other == fields);
-        let link = earlier.map(|(_, link)| format!(" Its fields are those of {link}.")).unwrap_or_default();
+        let link = earlier.map_or_default(|(_, link)| format!(" Its fields are those of {link}."));
         let _ = writeln!(page, "| `{path}` | {value} | {default} | {what}{link} |");
 
         if is_embedded || earlier.is_some() {

@@ -48,7 +48,7 @@ fn parse(pem: &str) -> Option<CertificateFacts> {
             ParsedExtension::SubjectKeyIdentifier(identifier) => key_identifier = identifier.0.to_vec(),
             ParsedExtension::AuthorityKeyIdentifier(authority) => {
                 authority_key_identifier =
-                    authority.key_identifier.as_ref().map(|identifier| identifier.0.to_vec()).unwrap_or_default();
+                    authority.key_identifier.as_ref().map_or_default(|identifier| identifier.0.to_vec());
             }
             _ => {}
         }

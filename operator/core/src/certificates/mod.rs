@@ -310,7 +310,7 @@ mod tests {
     fn a_certificate_identifies_its_issuer() {
         let (first, second) = (authority(), authority());
         let leaf = inspect(&second.sign(&request(), &NAMES, DAYS_90, NOW).unwrap()).unwrap();
-        assert!(!leaf.authority_key_identifier.is_empty());
+        assert_ne!(leaf.authority_key_identifier, Vec::<u8>::new());
         assert_eq!(leaf.authority_key_identifier, inspect(&second.certificate).unwrap().key_identifier);
         assert_ne!(leaf.authority_key_identifier, inspect(&first.certificate).unwrap().key_identifier);
     }

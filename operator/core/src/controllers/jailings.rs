@@ -37,7 +37,7 @@ pub fn known(network: &Network, observed: &Observed) -> Vec<Jailing> {
             || observed.nodes.iter().any(|node| has_key(node, None, &jailing.public_key))
     };
 
-    let mut known = network.status.as_ref().map(|status| status.jailings.clone()).unwrap_or_default();
+    let mut known = network.status.as_ref().map_or_default(|status| status.jailings.clone());
     known.retain(is_needed);
     let new = reported.iter().filter(|reported| known.iter().all(|known| known.id != reported.id));
     let new: Vec<Jailing> = new.cloned().collect();
@@ -67,7 +67,7 @@ pub fn bounded(
     observed: &Observed,
     census: Option<&Census>,
 ) -> Vec<Jailing> {
-    let recorded = network.status.as_ref().map(|status| status.jailings.as_slice()).unwrap_or_default();
+    let recorded = network.status.as_ref().map_or_default(|status| status.jailings.as_slice());
     let is_fenced =
         |jailing: &Jailing| recorded.iter().any(|recorded| recorded.id == jailing.id && !recorded.fence_withheld);
     let mut fenced: BTreeSet<String> =
@@ -121,7 +121,7 @@ pub fn suspension(network: &Network, jailings: &[Jailing]) -> Option<Reason> {
 
 /// Like [`suspension`], for the jailings in the Network's status.
 pub fn suspension_of(network: &Network) -> Option<Reason> {
-    suspension(network, network.status.as_ref().map(|status| status.jailings.as_slice()).unwrap_or_default())
+    suspension(network, network.status.as_ref().map_or_default(|status| status.jailings.as_slice()))
 }
 
 /// The recorded jailing of this node's key, if any.

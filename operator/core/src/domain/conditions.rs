@@ -359,8 +359,7 @@ mod tests {
             conditions.set_progress(&progress);
             let conditions = conditions.finish();
             find(&conditions, condition::RECONCILING)
-                .map(|found| format!("{}/{}", found.status, found.reason))
-                .unwrap_or_default()
+                .map_or_default(|found| format!("{}/{}", found.status, found.reason))
         };
         assert_eq!(summarize(None, None), "False/AsSpecified");
         assert_eq!(summarize(Some(&rolling), None), "True/RollingUpdate");

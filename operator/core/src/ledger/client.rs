@@ -151,7 +151,7 @@ impl Ledger {
 async fn submit_to(channel: Channel, transaction: &[u8]) -> Result<String, Status> {
     let request = SubmitRequest { transactions: vec![transaction.to_vec().into()] };
     let admissions = LedgerClient::new(channel).submit(request).await?.into_inner().admissions;
-    Ok(admissions.into_iter().next().map(|admission| admission.rejection).unwrap_or_default())
+    Ok(admissions.into_iter().next().map_or_default(|admission| admission.rejection))
 }
 
 /// The rejection on which more than a third of the power agrees, so that no single node can write to a status.

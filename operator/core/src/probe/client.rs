@@ -16,7 +16,6 @@ use parking_lot::Mutex;
 use rustls::{
     ClientConfig, RootCertStore,
     client::Resumption,
-    crypto::ring,
     pki_types::{CertificateDer, InvalidDnsNameError, PrivateKeyDer, ServerName, pem, pem::PemObject as _},
     version::TLS13,
 };
@@ -84,10 +83,8 @@ impl SharedTls {
         }
         let chain = vec![CertificateDer::from_pem_slice(client.certificate.as_bytes())?];
         let key = PrivateKeyDer::from_pem_slice(client.key.as_bytes())?;
-        let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
-            .with_protocol_versions(&[&TLS13])?
-            .with_root_certificates(roots)
-            .with_client_auth_cert(chain, key)?;
+        let mut config =
+            bizra_tls::client(&[&TLS13]).with_root_certificates(roots).with_client_auth_cert(chain, key)?;
         config.alpn_protocols = vec![b"h2".to_vec()];
         // Nodes issue no session tickets.
         config.resumption = Resumption::disabled();

@@ -42,7 +42,7 @@ fn built_on(
         platform,
         traces: None,
         traces_ca: None,
-        history: Some("http://demo-history:7200".to_owned()).filter(|_| component == labels::Component::FullNode),
+        history: (component == labels::Component::FullNode).then(|| "http://demo-history:7200".to_owned()),
         repair,
     };
     serde_json::to_value(pod(&node, "demo-v0", &inputs).unwrap()).unwrap()

@@ -163,7 +163,7 @@ fn a_network_finds_its_objects_and_a_list_touches_its_own_namespace_only() {
     let mut moved = map("a", "u", 3);
     moved.metadata.labels = Some([(labels::NETWORK.to_owned(), "next".to_owned())].into());
     cache.put(moved);
-    assert!(cache.of_network("default", "demo").is_empty());
+    assert_eq!(cache.of_network("default", "demo"), []);
     assert_eq!(cache.of_network("default", "next").len(), 1);
     assert_eq!(list(&cache, Some("default"), Vec::new()), 1);
     assert_eq!(cache.len(), 1);
@@ -174,7 +174,7 @@ fn an_own_status_update_is_distinguished_from_other_changes() {
     let cache = Cache::default();
     cache.put(map("a", "u", 1));
     cache.record_write(key("a"), PendingWrite::Version { version: "2".to_owned(), is_report: true });
-    assert!(cache.behind("default").is_empty());
+    assert_eq!(cache.behind("default"), []);
     assert!(cache.put(map("a", "u", 2)).unwrap().is_own_report);
     assert!(!cache.put(map("a", "u", 3)).unwrap().is_own_report);
     // A status update on top of another write represents both writes.

@@ -145,7 +145,7 @@ async fn main() -> ExitCode {
 
 /// Describes the first missed target, if any.
 fn missed(measurements: &BTreeMap<Fault, Vec<Measurement>>) -> Option<String> {
-    let of = |fault| measurements.get(&fault).map(|measurements| downtime(measurements)).unwrap_or_default();
+    let of = |fault| measurements.get(&fault).map_or_default(|measurements| downtime(measurements));
     let median = quantile(of(Fault::PodKilled), 1, 2);
     let longest = quantile(of(Fault::DatabaseDamaged), 1, 1);
     if median > POD_KILLED_MEDIAN_MAX {

@@ -193,7 +193,7 @@ pub async fn run_campaign(settings: &Settings) -> Summary {
     let started = Instant::now();
     let workloads = workloads(&settings.workloads);
     let store = settings.folder.as_deref().map(Store::open);
-    let known = store.as_ref().map(Store::references).unwrap_or_default();
+    let known = store.as_ref().map_or_default(Store::references);
     let (references, failures) = references(workloads, settings.jobs, known).await;
     if let Some(store) = &store {
         store.keep_references(&references);
@@ -212,7 +212,7 @@ pub async fn run_campaign(settings: &Settings) -> Summary {
     let mut summary = Summary::default();
     let without_fault = |(name, why)| (format!("{name} without a fault"), vec![why]);
     summary.failures.extend(failures.into_iter().map(without_fault));
-    let done = store.as_ref().map(Store::done).unwrap_or_default();
+    let done = store.as_ref().map_or_default(Store::done);
     plans.retain(|plan| {
         let Some(line) = done.get(&plan.name()) else { return true };
         summary.add(plan, line);
@@ -248,7 +248,7 @@ pub async fn run_campaign(settings: &Settings) -> Summary {
         }
         summary.add(&plan, &line);
     }
-    summary.flaky = store.map(|store| store.flaky()).unwrap_or_default();
+    summary.flaky = store.map_or_default(|store| store.flaky());
     summary.elapsed = started.elapsed();
     summary
 }

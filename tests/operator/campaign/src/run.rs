@@ -52,7 +52,7 @@ impl Write {
         };
         let resource = (*parts.first()?).to_owned();
         let name = parts.get(1).map_or_else(|| text(&body, "/metadata/name").to_owned(), |name| (*name).to_owned());
-        let part = parts.get(2).filter(|part| **part != "eviction").map(|part| format!("/{part}")).unwrap_or_default();
+        let part = parts.get(2).filter(|part| **part != "eviction").map_or_default(|part| format!("/{part}"));
         let key = format!("{verb} {resource}/{}{part}", without_hashes(&name));
         (resource != "events").then_some(Self { key, verb, resource, name, body })
     }

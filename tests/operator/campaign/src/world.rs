@@ -223,6 +223,9 @@ mod tests {
         let wrong = differences(&end(one, one, "Running"), &end(one, one, "Pending"), &nothing);
         assert_eq!(wrong, [r#"pods/a/status/phase: "Running" has become "Pending""#]);
         let noise_paths = noise(&end(one, one, "Running"), &end(one, one, "Pending"));
-        assert!(differences(&end(one, one, "Running"), &end(one, one, "Failed"), &noise_paths).is_empty());
+        assert_eq!(
+            differences(&end(one, one, "Running"), &end(one, one, "Failed"), &noise_paths),
+            Vec::<String>::new()
+        );
     }
 }

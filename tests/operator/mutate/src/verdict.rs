@@ -109,7 +109,7 @@ fn fault_of(refusal: &Status, leaf: &Leaf) -> Option<String> {
         return Some(format!("rejected with code {}: {}", refusal.code, refusal.message));
     }
     let place = leaf.place();
-    let causes = refusal.details.as_ref().map(|details| details.causes.as_slice()).unwrap_or_default();
+    let causes = refusal.details.as_ref().map_or_default(|details| details.causes.as_slice());
     let is_named = causes.iter().any(|cause| {
         let field = without_indices(&cause.field);
         let around = place.strip_prefix(&field).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']));

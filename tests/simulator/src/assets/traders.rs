@@ -121,7 +121,7 @@ impl Traders<'_> {
         let known = self.model.assets.get(&asset);
         let roles = known.filter(|_| self.random.chance(920)).map(|known| known.definition.roles);
         let roles = roles.unwrap_or_else(|| Roles::all(self.anyone()));
-        let powers = known.map(|known| known.definition.powers).unwrap_or_default();
+        let powers = known.map_or_default(|known| known.definition.powers);
         let (holder, recipient) = (self.holder(asset), self.anyone());
         Some(match self.random.below(13) {
             0 | 1 => {

@@ -146,7 +146,7 @@ fn search(bug: Bug, start: u64, seeds: Option<u64>, cpu_time: Duration, jobs: u3
         while violation.is_none() && !shown.load(Ordering::Relaxed) {
             let is_allowed = |seed| seeds.map_or_else(|| elapsed() < limit, |seeds| seed - start < seeds);
             let take = |seed| is_allowed(seed).then(|| seed + 1);
-            let Ok(seed) = next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take) else { break };
+            let Ok(seed) = next.try_update(Ordering::Relaxed, Ordering::Relaxed, take) else { break };
             violation = violation_of(bug, seed).map(|found| (seed, found));
             shown.fetch_or(violation.is_some(), Ordering::Relaxed);
         }

@@ -71,12 +71,11 @@ pub fn client_config(
     key_pem: &str,
     versions: &[&'static SupportedProtocolVersion],
 ) -> io::Result<Arc<ClientConfig>> {
-    bizra_node::p2p::tls::install_provider();
     let certificate = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).map_err(io::Error::other);
     let mut roots = RootCertStore::empty();
     roots.add(certificate(ca_pem)?).map_err(io::Error::other)?;
     let key = PrivateKeyDer::from_pem_slice(key_pem.as_bytes()).map_err(io::Error::other)?;
-    let mut config = ClientConfig::builder_with_protocol_versions(versions)
+    let mut config = bizra_tls::client(versions)
         .with_root_certificates(roots)
         .with_client_auth_cert(vec![certificate(certificate_pem)?], key)
         .map_err(io::Error::other)?;

@@ -178,7 +178,7 @@ impl Cluster {
             "--disable-admission-plugins=ServiceAccount".to_owned(),
             "--endpoint-reconciler-type=none".to_owned(),
         ];
-        arguments.extend(additions.api_server.map(|more| more(&folder)).unwrap_or_default());
+        arguments.extend(additions.api_server.map_or_default(|more| more(&folder)));
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
         guards.push(start_program(&folder, &kubernetes, "kube-apiserver", &arguments));
         let mut cluster = Self { port, folder, guards };

@@ -92,7 +92,7 @@ impl EventsCommand {
                 (OutputFormat::Text, Some(event), true) => format!("{} cursor={cursor}", line(&event)),
                 (OutputFormat::Json, Some(event), false) => event_json(&event).to_string(),
                 (OutputFormat::Json, event, true) => {
-                    let mut json = event.as_ref().map(event_json).unwrap_or_default();
+                    let mut json = event.as_ref().map_or_default(event_json);
                     json["cursor"] = cursor.into();
                     json.to_string()
                 }

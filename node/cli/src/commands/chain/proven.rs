@@ -33,7 +33,7 @@ impl Checked {
 impl std::fmt::Display for Checked {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { id, height, index, status, failure, checkpoint } = self;
-        let why = failure.map(|failure| format!(" with {failure}")).unwrap_or_default();
+        let why = failure.map_or_default(|failure| format!(" with {failure}"));
         write!(formatter, "{id} {status}{why} at height {height}, position {index}, proven by checkpoint {checkpoint}")
     }
 }

@@ -30,8 +30,7 @@ struct Created {
 
 impl KeygenCommand {
     /// Runs the command.
-    #[allow(clippy::unused_async)] // Keeps the same signature as the other commands.
-    pub async fn run(self) -> Result<(), CliError> {
+    pub fn run(self) -> Result<(), CliError> {
         let address = owner_key::address(&owner_key::create(&self.out)?);
         let made = Created { address: address.to_string(), bech32m: address.to_bech32m(), file: self.out };
         self.output.print(&made, |made| terminal::address(&made.address))?;

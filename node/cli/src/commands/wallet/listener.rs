@@ -12,7 +12,6 @@ use bizra_monitoring::Registry;
 use bizra_node::connections::{ClientConnection, ClientListener, ConnectionMetrics};
 use bizra_proto::port::on_this_host;
 use clap::Args;
-use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::net::{TcpListener, TcpSocket};
@@ -163,7 +162,7 @@ fn read_acceptor(certificate_file: &Path, key_file: &Path) -> Result<TlsAcceptor
     let key_text = Zeroizing::new(files::read(key_file)?);
     let key = PrivateKeyDer::from_pem_slice(key_text.as_bytes()).map_err(|_| lacks(key_file, "a private key"))?;
 
-    match ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key) {
+    match bizra_tls::server(rustls::DEFAULT_VERSIONS).with_no_client_auth().with_single_cert(chain, key) {
         Ok(configuration) => Ok(Arc::new(configuration).into()),
         Err(error) => Err(CliError::Failed(format!("cannot use --tls-certificate with --tls-key: {error}"))),
     }

@@ -75,7 +75,7 @@ impl Payment {
             transaction: receipt.as_ref().map(|receipt| receipt.id.to_string()),
             height: receipt.as_ref().map(|receipt| receipt.height),
             failed_action: receipt.and_then(|receipt| receipt.failed_action),
-            actions: request.map(|action| actions_json(action, payer)).unwrap_or_default(),
+            actions: request.map_or_default(|action| actions_json(action, payer)),
             memo: memo.map(|memo| String::from_utf8_lossy(memo).into_owned()),
         }
     }

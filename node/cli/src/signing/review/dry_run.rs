@@ -80,7 +80,7 @@ fn try_predict(draft: &Draft<'_>, state: &State) -> Option<Prediction> {
 
 fn explain(failure: Failure, action: Option<&PartyAction>, state: &State) -> String {
     action.and_then(|action| explain_action(failure, action, state)).unwrap_or_else(|| {
-        let remedy = remedy(failure.reason()).map(|remedy| format!("; {remedy}")).unwrap_or_default();
+        let remedy = remedy(failure.reason()).map_or_default(|remedy| format!("; {remedy}"));
         format!("it fails with {}{remedy}", failure.reason())
     })
 }

@@ -15,7 +15,7 @@ pub(super) fn of(draft: &Draft<'_>, state: &State, charge: EntryCharge) -> Summa
 
     match draft.validity {
         Validity::Fixed { terms, genesis_hash } => {
-            let genesis = genesis_hash.map(|hash| format!(", genesis hash {hash}")).unwrap_or_default();
+            let genesis = genesis_hash.map_or_default(|hash| format!(", genesis hash {hash}"));
             summary.add("chain", format_args!("{}{genesis}", escape(&terms.chain.to_string())));
             summary.add("expires", expiry(terms.expiry_height, state));
         }

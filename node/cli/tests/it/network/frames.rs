@@ -101,7 +101,7 @@ async fn a_restarted_peer_reconnects_with_its_new_key() {
     alpha.connected(0).await;
     beta.network.shutdown().await;
     while !matches!(alpha.next().await, NetworkEvent::Disconnected(PeerId(0))) {}
-    assert!(alpha.network.handle().connected().is_empty());
+    assert_eq!(alpha.network.handle().connected(), []);
     // The peer has a new volume and therefore a new consensus key.
     let mut beta = Node::start(&world, "beta", b, &[("alpha", a)]).await;
     let rotated = loop {

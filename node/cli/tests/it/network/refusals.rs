@@ -164,7 +164,7 @@ async fn a_peer_with_a_copy_of_the_nodes_key_is_rejected_by_both_ends() {
     beta.counted(REFUSED, &["own_key"], 2).await;
     alpha.quiet(Duration::from_millis(100), |_| true).await;
     for node in [&alpha, &beta] {
-        assert!(node.network.handle().connected().is_empty());
+        assert_eq!(node.network.handle().connected(), []);
     }
 }
 
@@ -213,7 +213,7 @@ async fn nothing_is_sent_to_a_node_that_does_not_prove_its_key() {
             assert_eq!(frame[0], 2, "only Hello frames may be sent");
             assert_ne!(frame, b"vote".as_slice());
         }
-        assert!(alpha.network.handle().connected().is_empty());
+        assert_eq!(alpha.network.handle().connected(), []);
         alpha.network.shutdown().await;
     }
 }

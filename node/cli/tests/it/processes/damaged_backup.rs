@@ -84,7 +84,7 @@ impl Backup {
     }
 
     fn delete(&self, objects: &[PathBuf]) {
-        assert!(!objects.is_empty());
+        assert!(!objects.is_empty(), "no object was selected");
         for object in objects {
             match &self.s3 {
                 Some(s3) => s3.delete(object.to_str().unwrap()),

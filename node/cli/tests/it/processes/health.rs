@@ -143,7 +143,8 @@ fn a_shutdown_waits_while_two_other_members_cannot_reach_each_other() {
 fn a_slow_clock_is_reported_and_delays_only_the_shutdowns_of_other_members() {
     let mut devnet = consortium(&[]);
     let (library, source) = (devnet.path("slow_clock.so"), "tests/it/processes/slow_clock.c");
-    assert!(Command::new("cc").args(["-shared", "-fPIC", "-o", &library, source]).status().unwrap().success());
+    let compiled = Command::new("cc").args(["-std=gnu23", "-shared", "-fPIC", "-o", &library, source]).status();
+    assert!(compiled.unwrap().success());
     devnet.run_with(3, command(&[]).env("LD_PRELOAD", library));
     start(&mut devnet, 3);
     let offset = wait("the offset", || seen(&devnet, 2, 3)?["clockOffsetMilliseconds"].as_i64());

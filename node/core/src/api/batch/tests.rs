@@ -66,7 +66,7 @@ async fn each_transaction_gets_its_outcome_in_request_order() {
     let again = post(&node, "a", 30_000, &batch[2..5]).await;
     assert_eq!(summary(&again), ["Failed", "Applied", "NonceTooLow"]);
     assert_eq!(again.1["results"][0], results[2]);
-    assert!(summary(&post(&node, "a", 30_000, &[]).await).is_empty());
+    assert_eq!(summary(&post(&node, "a", 30_000, &[]).await), Vec::<&str>::new());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -175,7 +175,7 @@ fn lookup(unit: Unit, asset: &Asset, holding: Option<(Address, Holding)>) -> Mar
 
 fn holders(unit: Unit, page: &v1::ListHoldersResponse) -> Markup {
     let row = |v1::AssetHolder { address, balance, allowed, frozen }: &v1::AssetHolder| {
-        let holder = address_in(address).map(full_account).unwrap_or_default();
+        let holder = address_in(address).map_or_default(full_account);
         [holder, markup::standing(*allowed, *frozen), html! { (unit.amount(*balance).text()) }]
     };
     html! {

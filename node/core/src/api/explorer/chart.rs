@@ -94,7 +94,7 @@ impl Throughput {
     /// The time of day at which a bar begins.
     fn clock(&self, bar: u64) -> String {
         let time = timestamp(self.start_milliseconds.saturating_add(bar * self.bar_seconds * 1_000));
-        time.map(|time| time.strftime("%H:%M:%S").to_string()).unwrap_or_default()
+        time.map_or_default(|time| time.strftime("%H:%M:%S").to_string())
     }
 
     pub(super) fn chart(&self) -> Markup {

@@ -243,9 +243,9 @@ pub(super) fn changes(page: &v1::ListChangesResponse) -> Markup {
                 (label(&change.kind))
                 @if let Some(list) = &change.keys { ", " (list.threshold) " of " (list.keys.len()) }
             },
-            change.asset.map(AssetId).map(asset_tag).unwrap_or_default(),
-            address_in(&change.account).map(account).unwrap_or_default(),
-            address_in(&change.party).map(account).unwrap_or_default(),
+            change.asset.map(AssetId).map_or_default(asset_tag),
+            address_in(&change.account).map_or_default(account),
+            address_in(&change.party).map_or_default(account),
             transaction_link(&change.transaction_id),
             time(change.time_milliseconds),
         ]

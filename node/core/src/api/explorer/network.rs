@@ -25,7 +25,7 @@ impl Membership {
     pub(super) fn read(api: &Api) -> Result<Self, StorageError> {
         let (height, _) = api.blocks.finalized();
         let epoch = api.blocks.block(height)?.map_or(Epoch(0), |block| block.header.epoch);
-        let members = api.ledger.validator_set(Some(epoch.0))?.map(|set| set.members).unwrap_or_default();
+        let members = api.ledger.validator_set(Some(epoch.0))?.map_or_default(|set| set.members);
         Ok(Self { height, epoch, members })
     }
 }

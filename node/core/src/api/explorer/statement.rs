@@ -42,7 +42,7 @@ fn start_of_day(text: &str) -> Result<Option<u64>, PageError> {
     if text.is_empty() {
         return Ok(None);
     }
-    let start = Date::strptime("%Y-%m-%d", text).and_then(|date| date.to_zoned(TimeZone::UTC));
+    let start = Date::strptime("%Y-%m-%d", text).and_then(|date| date.to_zoned_datetime(TimeZone::UTC));
     let start = start.map_err(|_| PageError::bad_request("A date must have the form 2027-01-31."))?;
     Ok(Some(start.timestamp().as_millisecond().try_into().unwrap_or(0)))
 }
@@ -77,7 +77,7 @@ fn movement_row(unit: Unit, movement: &v1::StatementMovement) -> [Markup; 6] {
     [
         markup::time(movement.time_milliseconds),
         kind,
-        address_in(&movement.counterparty).map(markup::account).unwrap_or_default(),
+        address_in(&movement.counterparty).map_or_default(markup::account),
         markup::reference(reference(&movement.memo).as_deref()),
         html! { @if movement.amount < 0 { span .amount { "−" (change) } } @else { span .amount.credit { "+" (change) } } },
         html! { (unit.amount(movement.balance).number()) },

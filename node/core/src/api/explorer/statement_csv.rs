@@ -108,9 +108,9 @@ fn write(address: Address, statement: &v1::GetStatementResponse) -> io::Result<V
     let record = |kind: &str, height: Option<u64>, balance: Option<u64>| -> Record {
         vec![
             ("kind", kind.to_owned()),
-            ("balance", balance.map(decimal).unwrap_or_default()),
+            ("balance", balance.map_or_default(decimal)),
             ("code", unit.code.clone()),
-            ("height", height.map(|height| height.to_string()).unwrap_or_default()),
+            ("height", height.map_or_default(|height| height.to_string())),
             ("asset", unit.asset.to_string()),
             ("account", account.clone()),
         ]
@@ -125,9 +125,9 @@ fn write(address: Address, statement: &v1::GetStatementResponse) -> io::Result<V
         let sign = if movement.amount < 0 { "-" } else { "" };
         let mut cells = record(&movement.kind, Some(movement.height), Some(movement.balance));
         cells.extend([
-            ("time", timestamp(movement.time_milliseconds).map(|time| format!("{time:.3}")).unwrap_or_default()),
+            ("time", timestamp(movement.time_milliseconds).map_or_default(|time| format!("{time:.3}"))),
             ("amount", format!("{sign}{}", decimal(movement.amount.unsigned_abs()))),
-            ("counterparty", address_in(&movement.counterparty).map(|other| other.to_bech32m()).unwrap_or_default()),
+            ("counterparty", address_in(&movement.counterparty).map_or_default(|other| other.to_bech32m())),
             ("reference", memo::text_or_hex(&movement.memo)),
             ("transaction", hex::encode(&movement.transaction_id)),
         ]);

@@ -52,7 +52,7 @@ impl Api {
             allowed: holding.allowed,
             frozen: holding.frozen,
         });
-        let next = next.map(|asset| asset.to_string()).unwrap_or_default();
+        let next = next.map_or_default(|asset| asset.to_string());
         Ok(v1::ListHoldingsResponse { holdings: holdings.collect(), next, height })
     }
 }

@@ -12,8 +12,7 @@ use crate::backup::settings::{CA, Cloud, Values};
 const REQUIRED: [&str; 3] = ["aws_access_key_id", "aws_secret_access_key", "azure_storage_account_name"];
 
 pub(super) fn create(cloud: Cloud, root: &str, values: &Values) -> Result<Box<dyn CloudStore>, String> {
-    // This fails only if the process already has a provider.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    bizra_tls::install_provider();
     // The URL `az://CONTAINER@ACCOUNT.blob.core.windows.net` and the emulator imply the account.
     let has_account = root.contains('@')
         || values.get("azure_storage_account_name").or(values.get("azure_storage_use_emulator")).is_some();

@@ -5,21 +5,20 @@ use std::sync::Arc;
 
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, Error, ServerConfig, SignatureScheme};
 
 use crate::identity::IdentityError;
-use crate::p2p::tls::{VERSIONS, failed, identity, install_provider};
+use crate::p2p::tls::{VERSIONS, failed, identity};
 
 const ALPN: &[u8] = b"bizra-peering";
 
 /// A listener's configuration with a new certificate, and that certificate.
 pub(super) fn server() -> Result<(Arc<ServerConfig>, Vec<CertificateDer<'static>>), IdentityError> {
-    install_provider();
     let key = crate::identity::TlsKey::generate()?;
     let (chain, secret) = identity(&key.self_signed_certificate()?, &key)?;
-    let mut config = ServerConfig::builder_with_protocol_versions(VERSIONS)
+    let mut config = bizra_tls::server(VERSIONS)
         .with_no_client_auth()
         .with_single_cert(chain.clone(), secret)
         .map_err(|error| failed(&error))?;
@@ -30,9 +29,8 @@ pub(super) fn server() -> Result<(Arc<ServerConfig>, Vec<CertificateDer<'static>
 
 /// A dialer's configuration.
 pub fn client() -> Arc<ClientConfig> {
-    install_provider();
-    let verifier = AnyCertificate(ring::default_provider().signature_verification_algorithms);
-    let mut config = ClientConfig::builder_with_protocol_versions(VERSIONS)
+    let verifier = AnyCertificate(bizra_tls::provider().signature_verification_algorithms);
+    let mut config = bizra_tls::client(VERSIONS)
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_no_client_auth();

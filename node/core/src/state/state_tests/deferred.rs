@@ -89,7 +89,7 @@ fn reads_are_right_while_the_sealer_lags_and_the_database_ends_up_the_same() {
     }
     assert!(longest_lag > 16, "no checkpoint was frozen while later blocks were executed");
     unsealed.drain(..).for_each(seal);
-    assert!(content(&database) == content(&chain.database));
+    assert_eq!(content(&database), content(&chain.database));
 }
 
 /// E6: otherwise a starting node could not determine the validators of the following blocks.

@@ -38,7 +38,7 @@ impl Query for v1::ListChangesRequest {
         let mut rows = snapshot.client.query_typed(&sql, &[value]).await?;
 
         Ok(v1::ListChangesResponse {
-            next: paging::cut(&mut rows, fetched).map(paging::position).unwrap_or_default(),
+            next: paging::cut(&mut rows, fetched).map_or_default(paging::position),
             changes: rows.iter().map(change).collect(),
             gaps: period.gaps("run bizra-projection rebuild to add it"),
             height: snapshot.height.cast_unsigned(),

@@ -26,7 +26,7 @@ impl Query for v1::ListHoldingsRequest {
         let mut rows = snapshot.client.query_typed(&sql, &[(&self.account, Type::BYTEA)]).await?;
 
         Ok(v1::ListHoldingsResponse {
-            next: paging::cut(&mut rows, fetched).map(|row| unsigned(row, "asset").to_string()).unwrap_or_default(),
+            next: paging::cut(&mut rows, fetched).map_or_default(|row| unsigned(row, "asset").to_string()),
             holdings: rows.iter().map(holding).collect(),
             height: snapshot.height.cast_unsigned(),
         })
@@ -92,7 +92,7 @@ impl Query for v1::ListHoldersRequest {
         Ok(v1::ListHoldersResponse {
             unit: None,
             holders: rows.iter().map(holder).collect(),
-            next: last.map(|address| format!("{height}.{}", hex::encode(address))).unwrap_or_default(),
+            next: last.map_or_default(|address| format!("{height}.{}", hex::encode(address))),
             height: height.cast_unsigned(),
         })
     }

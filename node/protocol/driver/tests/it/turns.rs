@@ -50,7 +50,7 @@ fn a_copy_with_a_wrong_signature_does_not_invalidate_a_batch() {
     };
     let forged = Batch { signature: Signature([3; 64]), ..valid.clone() };
     let output = driver.turn(Millis(1), 0, [Input::Message(3, PeerMessage::Batch(forged))]).unwrap();
-    assert!(output.verify.is_empty());
+    assert_eq!(output.verify, []);
     let output = driver.turn(Millis(2), 0, [Input::Message(2, PeerMessage::Batch(valid.clone()))]).unwrap();
     assert_eq!(output.verify, [Unverified { digest: valid.digest(GENESIS), batch: valid, protocol: Protocol::V2 }]);
 }
@@ -108,7 +108,7 @@ fn an_origin_cannot_exceed_its_quota() {
     // Held batches count in the same way.
     driver.turn(Millis(2), 0, [Input::BatchVerified(batches[0].digest(GENESIS), batches[0].clone(), true)]).unwrap();
     let last = || Input::Message(2, PeerMessage::Batch(batches[full].clone()));
-    assert!(driver.turn(Millis(3), 0, [last()]).unwrap().verify.is_empty());
+    assert_eq!(driver.turn(Millis(3), 0, [last()]).unwrap().verify, []);
 }
 
 #[test]
@@ -216,7 +216,7 @@ fn a_batch_counts_toward_its_quota_until_its_block_is_executed() {
     assert_eq!(driver.turn(Millis(1), 0, [proposal(&block), finalization]).unwrap().execute.len(), 1);
     // By this time, the origin's rate allows another batch.
     let next = || Input::Message(2, PeerMessage::Batch(batch(1 << 30, Bytes::from_static(b"y"))));
-    assert!(driver.turn(Millis(100), 0, [next()]).unwrap().verify.is_empty());
+    assert_eq!(driver.turn(Millis(100), 0, [next()]).unwrap().verify, []);
     assert_eq!(driver.turn(Millis(100), 0, [Input::Executed(Height(1)), next()]).unwrap().verify.len(), 1);
 }
 
@@ -246,7 +246,7 @@ fn a_full_node_neither_verifies_nor_serves_a_batch_until_a_quorum_certifies_it()
         let (digest, block) =
             (body.digest(GENESIS), first_block(&validator(Vec::new()), 1, std::slice::from_ref(&body)));
         let mut replies_after = |input| {
-            assert!(driver.turn(Millis(1), 0, [input]).unwrap().verify.is_empty());
+            assert_eq!(driver.turn(Millis(1), 0, [input]).unwrap().verify, []);
             let requests = [PeerMessage::FetchBatch(digest), PeerMessage::FetchHeld(vec![digest])];
             let sends = driver.turn(Millis(1), 0, requests.map(|request| Input::Message(3, request))).unwrap().sends;
             sends.into_iter().filter(|(to, _)| *to == Destination::One(3)).map(|(_, reply)| reply).collect::<Vec<_>>()

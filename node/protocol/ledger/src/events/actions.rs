@@ -56,7 +56,7 @@ pub fn definition_message(definition: &AssetDefinition) -> v1::AssetDefinition {
 }
 
 pub(super) fn roles_message<T: Into<Option<Address>>>(roles: Roles<T>) -> v1::AssetRoles {
-    let bytes = |role: T| role.into().map(|address| address.0.to_vec()).unwrap_or_default();
+    let bytes = |role: T| role.into().map_or_default(|address| address.0.to_vec());
     v1::AssetRoles {
         administrator: bytes(roles.administrator),
         minter: bytes(roles.minter),

@@ -149,8 +149,8 @@ fn common_fields(event: &Event) -> v1::Event {
         height: event.position.height,
         index: event.position.index,
         r#type: event.data.kind().name().to_owned(),
-        trace_id: trace.map(|trace| trace.0.to_vec()).unwrap_or_default(),
-        transaction_id: transaction.map(|transaction| transaction.id.0.to_vec()).unwrap_or_default(),
+        trace_id: trace.map_or_default(|trace| trace.0.to_vec()),
+        transaction_id: transaction.map_or_default(|transaction| transaction.id.0.to_vec()),
         transaction_index: transaction.map(|transaction| transaction.index),
         action: transaction.and_then(|transaction| transaction.action).map(u32::from),
         block_hash: event.block.0.to_vec(),
@@ -167,7 +167,7 @@ fn with_asset(event: v1::Event, asset: AssetId, party: Address) -> v1::Event {
 /// Adds the fields of a transaction's request to an event.
 fn with_request(event: v1::Event, request: Request) -> v1::Event {
     let Request { kind, recipient, amount, memo } = request;
-    let recipient = recipient.map(|recipient| recipient.0.to_vec()).unwrap_or_default();
+    let recipient = recipient.map_or_default(|recipient| recipient.0.to_vec());
     v1::Event { kind: kind.to_owned(), recipient, amount, memo, ..event }
 }
 

@@ -139,7 +139,7 @@ impl Registry {
             }
 
             let current = latest.of_owner(&owner);
-            let leader_record = current.map(|member| member.leader_record).unwrap_or_default();
+            let leader_record = current.map_or_default(|member| member.leader_record);
             let is_candidate = validator.status == ValidatorStatus::Active && power > 0;
             let key = if is_candidate { validator.consensus_key } else { None };
             let name = validator.name.clone();

@@ -82,7 +82,7 @@ impl OwnerState {
             power: standing.power(&validator, &stake, stake_per_power),
             status: validator.status.name().to_owned(),
             node_name: validator.name,
-            consensus_key: validator.consensus_key.map(Vec::from).unwrap_or_default(),
+            consensus_key: validator.consensus_key.map_or_default(Vec::from),
             granted_power: validator.granted_power,
             queued_at: validator.queued_at,
             ..unregistered

@@ -30,7 +30,7 @@ impl Registry {
 
     /// Returns the power in the latest set that has signaled `version` or higher.
     pub fn power_signalling(&self, version: u32) -> u64 {
-        let latest = self.latest().map(|set| self.signalling(&set.members, version)).unwrap_or_default();
+        let latest = self.latest().map_or_default(|set| self.signalling(&set.members, version));
         latest.try_into().unwrap_or(u64::MAX)
     }
 

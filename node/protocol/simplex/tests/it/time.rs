@@ -159,9 +159,9 @@ fn own_votes_the_highest_certificate_and_the_last_finalization_are_resent() {
         Message::Certificate(nullification(2)),
         Message::Certificate(finalization.clone()),
     ];
-    assert!(broadcasts(&node.tick(999)).is_empty());
+    assert_eq!(broadcasts(&node.tick(999)), Vec::<&Message>::new());
     assert_eq!(broadcasts(&node.tick(1_000)), expected.iter().collect::<Vec<_>>());
-    assert!(broadcasts(&node.tick(1_999)).is_empty());
+    assert_eq!(broadcasts(&node.tick(1_999)), Vec::<&Message>::new());
     assert_eq!(broadcasts(&node.tick(2_000)), expected.iter().collect::<Vec<_>>());
     // Votes for finalized views are no longer resent.
     node.finalize(std::slice::from_ref(&second), 3);
@@ -227,7 +227,7 @@ fn a_full_node_resends_only_requests() {
     let mut full = Isolated::with(Config { me: None, ..config(0) }, Vec::new());
     full.receive(certificate(VoteKind::Finalize, 1, first().digest()));
     let effects = full.tick(1_000);
-    assert!(broadcasts(&effects).is_empty());
+    assert_eq!(broadcasts(&effects), Vec::<&Message>::new());
     assert_eq!(fetches(&effects), [Want::Block(first().digest())]);
 }
 

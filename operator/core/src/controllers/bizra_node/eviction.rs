@@ -87,7 +87,7 @@ fn is_due(observed: &Observed, plan: &Plan) -> bool {
 }
 
 fn describe(refusal: &RefusedEviction, observed: &Observed) -> Reason {
-    let pod = observed.pod.as_ref().map(ResourceExt::name_any).unwrap_or_default();
+    let pod = observed.pod.as_ref().map_or_default(ResourceExt::name_any);
     let message = format!(
         "the API server has rejected every eviction of pod {pod} since {:.0} ({}); list the PodDisruptionBudgets with `kubectl get pdb`, and make sure that only the operator's selects this pod and that it allows a disruption",
         refusal.since.0, refusal.message

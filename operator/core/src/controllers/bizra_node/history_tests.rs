@@ -145,7 +145,7 @@ fn a_reset_deletes_no_database_unless_another_node_serves_the_first_block() {
 fn a_lost_volume_with_the_last_copy_is_not_deleted() {
     let (node, mut observed) = with_history("0");
     observed.claim.as_mut().unwrap().status = serde_json::from_value(json!({"phase": "Lost"})).unwrap();
-    assert!(plan_of(&node, &observed).steps.is_empty());
+    assert_eq!(plan_of(&node, &observed).steps, []);
     observed.keepers = vec![keeper("other", 1)];
     assert!(plan_of(&node, &observed).steps[0].write.removes());
 }

@@ -25,7 +25,7 @@ const UNKNOWN_FAMILIES: &str = "Column families not opened";
 pub fn used(node: &BizraNode, observed: &Observed) -> Vec<UsedImage> {
     let volume = observed.claim.as_ref().and_then(kube::ResourceExt::uid);
     let status = node.status.as_ref().filter(|status| volume.is_none() || status.volume_id == volume);
-    let mut images = status.map(|status| status.images.clone()).unwrap_or_default();
+    let mut images = status.map_or_default(|status| status.images.clone());
     if let Some(pod) = &observed.pod {
         record_pod_image(&mut images, pod, observed.reported.status());
     }

@@ -147,8 +147,7 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
         reading::of_network(context, source, &namespace, network_name, "the Validators").await?;
     let listed = network.as_ref().map(|network| validator_names(network, genesis.as_ref()));
     let retired = network.as_ref().zip(listed.as_ref()).map(|(network, listed)| retired_nodes(network, listed, &nodes));
-    let (voters, followers) =
-        listed.map(|listed| voters_and_followers(&nodes, &listed, &validators)).unwrap_or_default();
+    let (voters, followers) = listed.map_or_default(|listed| voters_and_followers(&nodes, &listed, &validators));
     let key_rotator = validators.iter().find(|validator| replacement::may_rotate(validator, &name));
 
     let keepers = other_keepers(context, source, node, &nodes, claim.as_ref()).await?;

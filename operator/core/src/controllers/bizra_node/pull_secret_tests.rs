@@ -73,5 +73,5 @@ fn the_inherited_pull_secrets_are_recorded_for_the_plugin_until_they_are_removed
     let removed = Observed { config: Some(config), ..world(&[], &[]) };
     let config: ConfigMap = written(&write_of("ConfigMap", &node(0), &removed).unwrap());
     assert_eq!(json!(config.metadata.annotations)["bizra.io/image-pull-secrets"], "");
-    assert!(pull_secrets::recorded(&config).is_empty());
+    assert_eq!(pull_secrets::recorded(&config), Vec::<String>::new());
 }

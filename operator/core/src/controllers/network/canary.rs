@@ -131,7 +131,7 @@ fn evaluate(
         Soak::Restarted(cause) => Err(NotPassed::Failure(format!("has restarted ({cause})"))),
         Soak::NotRunning if !is_overdue => pending("is not in sync yet"),
         Soak::NotRunning => {
-            let why = ready.map(|ready| format!(" ({}: {})", ready.reason, ready.message)).unwrap_or_default();
+            let why = ready.map_or_default(|ready| format!(" ({}: {})", ready.reason, ready.message));
             Err(NotPassed::Failure(format!("did not sync within spec.updateDeadlineSeconds{why}")))
         }
     }

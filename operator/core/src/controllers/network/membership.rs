@@ -118,7 +118,7 @@ impl View<'_> {
         let Some(validator) = self.validator(name) else {
             return Some(Reason::new(Code::ValidatorPending, format!("Validator {name} is being created")));
         };
-        let conditions = validator.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
+        let conditions = validator.status.as_ref().map_or_default(|status| status.conditions.as_slice());
         let is_leaving = validator.metadata.deletion_timestamp.is_some();
         if is_true(conditions, condition::READY) && !is_leaving {
             return None;

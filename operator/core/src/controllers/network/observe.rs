@@ -290,7 +290,7 @@ async fn projection_pods(
 
 /// These pods only add detail to a condition, so a read error is ignored.
 async fn gateway_pods(context: &Context, network: &Network) -> Vec<Pod> {
-    let waits = network.status.as_ref().map(|status| status.waits.as_slice()).unwrap_or_default();
+    let waits = network.status.as_ref().map_or_default(|status| status.waits.as_slice());
     if !waits.iter().any(|wait| wait.condition == crate::api::condition::GATEWAY_READY) {
         return Vec::new();
     }

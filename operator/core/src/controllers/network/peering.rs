@@ -32,7 +32,7 @@ pub(super) fn remote(network: &Network, observed: &Observed) -> Option<RemoteVie
 }
 
 fn checksummed(address: &str) -> String {
-    address.parse::<Address>().map(|address| address.to_bech32m()).unwrap_or_default()
+    address.parse::<Address>().map_or_default(|address| address.to_bech32m())
 }
 
 fn remote_node(node: &v1::PeeringNode) -> RemoteNodeStatus {

@@ -83,7 +83,7 @@ pub(super) fn condition(
     let held = voters.clone().filter_map(power).map(u128::from).sum();
 
     let admission = wanted.admission.name().to_lowercase();
-    let options = missing.map(capacity_options).unwrap_or_default();
+    let options = missing.map_or_default(capacity_options);
     let arguments = format!("approve-policy --admission {admission} --minimum-fee {}{options}", wanted.minimum_fee);
 
     let needed = if missing.is_some() { CAPACITY_PROTOCOL_VERSION } else { POLICY_PROTOCOL_VERSION };
@@ -149,7 +149,7 @@ fn last_known(network: &Network) -> (ConditionStatus, Reason) {
 }
 
 fn describe(policy: Policy, capacity: Option<Capacity>) -> String {
-    let capacity = capacity.map(|capacity| format!(" ({capacity})")).unwrap_or_default();
+    let capacity = capacity.map_or_default(|capacity| format!(" ({capacity})"));
     format!("admission by {} and a minimum fee of {}{capacity}", policy.admission, policy.minimum_fee)
 }
 

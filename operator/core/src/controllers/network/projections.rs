@@ -59,7 +59,7 @@ pub(super) fn readiness(network: &Network, observed: &Observed) -> (ConditionSta
 
 fn is_ready_full_node(node: &BizraNode) -> bool {
     let is_full_node = pod::label(&node.metadata, labels::COMPONENT) == Some(labels::Component::FullNode.label());
-    let conditions = node.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
+    let conditions = node.status.as_ref().map_or_default(|status| status.conditions.as_slice());
     is_full_node && is_true(conditions, condition::READY)
 }
 

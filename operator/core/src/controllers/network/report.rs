@@ -533,7 +533,7 @@ fn gateway(observed: &Observed, network: &str) -> (ConditionStatus, Reason) {
     }
     let mut live = observed.gateway.iter().flat_map(|parts| &parts.deployments);
     let rejection = live.find_map(workload::rejection);
-    let rejection = rejection.map(|why| format!("; the API server rejects new pods: {why}")).unwrap_or_default();
+    let rejection = rejection.map_or_default(|why| format!("; the API server rejects new pods: {why}"));
     match serving(observed, network) {
         Some((serving, wanted)) if serving > 0 => {
             // Omit the exact count, which changes with every restart.
@@ -656,7 +656,7 @@ fn offenders(validators: &[Validator<'_>]) -> Vec<Offender> {
 
 fn offender(validator: &Validator<'_>) -> Offender {
     let name = validator.node_name();
-    let conditions = validator.status().map(|status| status.conditions.as_slice()).unwrap_or_default();
+    let conditions = validator.status().map_or_default(|status| status.conditions.as_slice());
     match find(conditions, condition::KEY_NOT_IN_GENESIS).or_else(|| find(conditions, condition::READY)) {
         Some(cause) => Offender {
             name,

@@ -118,7 +118,7 @@ impl Member<'_> {
 
     /// Why the node is not in sync, in a form that does not change on every reconcile.
     fn not_ready_reason(&self) -> String {
-        let conditions = self.node.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
+        let conditions = self.node.status.as_ref().map_or_default(|status| status.conditions.as_slice());
         match find(conditions, condition::READY) {
             Some(ready) if ready.status == "True" => "update in progress".to_owned(),
             Some(ready) => ready.reason.clone(),

@@ -62,7 +62,7 @@ fn has_status(validator: &Validator) -> bool {
 
 /// How long the validator has not been ready.
 fn waited(validator: &Validator, now: Timestamp) -> Duration {
-    let conditions = validator.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
+    let conditions = validator.status.as_ref().map_or_default(|status| status.conditions.as_slice());
     let since = find(conditions, condition::READY).filter(|ready| ready.status != "True");
     let waited = since.map(|since| now.duration_since(since.last_transition_time.0));
     waited.and_then(|waited| waited.try_into().ok()).unwrap_or_default()

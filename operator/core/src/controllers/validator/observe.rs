@@ -253,7 +253,7 @@ pub async fn add_spares(
 ) -> Result<(), ReconcileError> {
     let Some((network, genesis)) = observed.network.as_ref().zip(observed.genesis.as_ref()) else { return Ok(()) };
     let seed = owners::read(context, network).await?.and_then(|secret| owners::seed(&secret).ok());
-    let keys = seed.map(|seed| funding::spare_keys(validator, genesis, &observed.peers, &seed)).unwrap_or_default();
+    let keys = seed.map_or_default(|seed| funding::spare_keys(validator, genesis, &observed.peers, &seed));
 
     let addresses: Vec<Address> = keys.iter().map(OwnerKey::address).collect();
     match observed.ledger.funds(&addresses).await {

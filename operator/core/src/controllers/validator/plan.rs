@@ -172,7 +172,7 @@ fn own_network<'a>(validator: &Validator, observed: &'a Observed) -> Option<&'a 
 /// everything else is done.
 fn plan_replacement(validator: &Validator, observed: &Observed, plan: &mut Plan) {
     if let Some(reason) = plan.assignment.reason.clone().filter(|_| plan.stalled.is_none()) {
-        let next = plan.waiting.take().map(|waiting| format!("; {}", waiting.message)).unwrap_or_default();
+        let next = plan.waiting.take().map_or_default(|waiting| format!("; {}", waiting.message));
         plan.waiting = Some(Reason { code: reason.code, message: reason.message + &next });
         plan.is_done = false;
     }
@@ -343,8 +343,7 @@ fn plan_submission(view: &OwnerView, pending: PendingTransaction, history: &[Sag
             format!("spare owner {spare} is funding the owner: transaction {id}")
         } else {
             let failure = history.last().filter(|last| last.step == *step).and_then(|last| last.failure.as_ref());
-            let retry =
-                failure.map(|failure| format!("; the previous attempt ended with {failure}")).unwrap_or_default();
+            let retry = failure.map_or_default(|failure| format!("; the previous attempt ended with {failure}"));
             format!("{step:?} is in progress: transaction {id}{retry}")
         };
         plan.waiting = Some(Reason::new(Code::of(&format!("{step:?}")), message));
@@ -467,7 +466,7 @@ fn delay(validator: &Validator, observed: &Observed, account: Account<'_>, opera
 
     match operation {
         Operation::Activate => jailed_key(validator, observed, account.network).or_else(|| {
-            let history = status.map(|status| status.history.as_slice()).unwrap_or_default();
+            let history = status.map_or_default(|status| status.history.as_slice());
             let parameters =
                 observed.genesis.as_ref().map_or_else(Parameters::recommended, |genesis| genesis.parameters);
             probation::backoff(account.view, history, parameters.epoch_blocks)

@@ -98,7 +98,7 @@ fn entry(record: &Record, transaction: &[u8], cancels: Option<String>) -> Journa
 /// The first version without its last signature. An entry with it records that the payment was not applied.
 fn refusal_marker(record: &Record) -> Vec<u8> {
     let first = record.body.versions.first().and_then(|first| first.transaction.split_last_chunk::<64>());
-    first.map(|(start, _)| [start, &NO_SIGNATURE].concat()).unwrap_or_default()
+    first.map_or_default(|(start, _)| [start, &NO_SIGNATURE].concat())
 }
 
 /// Returns the records of a journal in nonce order, and the means to extend it.

@@ -33,7 +33,7 @@ pub(super) enum DecimalMark {
 
 impl Currency {
     pub(super) fn code(&self) -> String {
-        self.definition.map(|definition| definition.code.to_string()).unwrap_or_default()
+        self.definition.map_or_default(|definition| definition.code.to_string())
     }
 
     fn decimals(&self) -> u8 {
@@ -169,7 +169,7 @@ fn reading(number: &str, decimal: char, group: char) -> Option<String> {
     let is_grouped =
         first.len() <= GROUP_DIGITS && !first.starts_with('0') && rest.iter().all(|group| group.len() == GROUP_DIGITS);
     let is_valid = (rest.is_empty() || is_grouped) && groups.iter().copied().chain(fraction).all(is_digits);
-    is_valid.then(|| groups.concat() + &fraction.map(|digits| format!(".{digits}")).unwrap_or_default())
+    is_valid.then(|| groups.concat() + &fraction.map_or_default(|digits| format!(".{digits}")))
 }
 
 pub(super) fn is_digits(text: &str) -> bool {

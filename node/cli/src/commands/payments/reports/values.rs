@@ -13,11 +13,11 @@ use crate::output::terminal;
 pub(super) const ADDRESS_WIDTH: usize = 64;
 
 pub(super) fn or_empty(value: Option<impl ToString>) -> String {
-    value.map(|value| value.to_string()).unwrap_or_default()
+    value.map_or_default(|value| value.to_string())
 }
 
 pub(super) fn checksummed(address: Option<Address>) -> String {
-    address.map(|address| address.to_bech32m()).unwrap_or_default()
+    address.map_or_default(|address| address.to_bech32m())
 }
 
 /// An amount such as `25.50 EUR`. The coin has no code.

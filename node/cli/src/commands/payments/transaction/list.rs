@@ -42,7 +42,7 @@ impl ListArgs {
 }
 
 fn document(payment: &StoredPayment) -> Value {
-    let fields = payment.request().map(|request| content_fields(&request.action)).unwrap_or_default();
+    let fields = payment.request().map_or_default(|request| content_fields(&request.action));
     json!({
         "id": payment.id(),
         "account": payment.account().to_bech32m(),

@@ -24,7 +24,7 @@ async fn list(store: &Provider, prefix: &str) -> (Vec<String>, usize) {
 }
 
 async fn check_contract(store: &Provider) {
-    assert!(list(store, "").await.0.is_empty());
+    assert_eq!(list(store, "").await.0, Vec::<String>::new());
     for path in ["a/0010/x", "a/0011/x", "a/0012.b", "a/0020/x", "a/0021.b", "ab/x", "top"] {
         store.put(path, path.into()).await.unwrap();
     }
@@ -144,12 +144,13 @@ async fn azure_lists_the_object_whose_path_is_the_prefix() {
 
 #[tokio::test]
 async fn an_untrusted_certificate_is_rejected_and_a_closed_connection_is_transient() {
-    crate::p2p::tls::install_provider();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("https://{}", listener.local_addr().unwrap());
     let [own, other] = [(); 2].map(|()| rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap());
     let key = own.signing_key.serialize_der().try_into().unwrap();
-    let tls = rustls::ServerConfig::builder().with_no_client_auth().with_single_cert(vec![own.cert.der().clone()], key);
+    let tls = bizra_tls::server(rustls::DEFAULT_VERSIONS)
+        .with_no_client_auth()
+        .with_single_cert(vec![own.cert.der().clone()], key);
     let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(tls.unwrap()));
     tokio::spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {

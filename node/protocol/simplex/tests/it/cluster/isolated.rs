@@ -87,7 +87,7 @@ impl Isolated {
 
     /// Makes `blocks` final, the last of them in `view`.
     pub fn finalize(&mut self, blocks: &[Block], view: u64) -> Vec<Effect> {
-        let last = blocks.last().map(Block::digest).unwrap_or_default();
+        let last = blocks.last().map_or_default(Block::digest);
         self.feed(Event::Range(blocks.to_vec(), certificate(VoteKind::Finalize, view, last)))
     }
 }

@@ -79,7 +79,7 @@ impl Planner<'_> {
         let image = complete_image(&own.image, if is_canary { &newest } else { &proven });
         let nodes = members.iter().map(|member| member.node);
         let wanted = in_existing_notation(NodeTemplate { image, ..own.clone() }, nodes.clone());
-        let record = self.pool.status.as_ref().map(|status| status.rollout.clone()).unwrap_or_default();
+        let record = self.pool.status.as_ref().map_or_default(|status| status.rollout.clone());
 
         let mut rollout = Rollout::resume(&record, wanted, nodes)?;
         rollout.retry_without(|node| members.iter().all(|member| member.name != node));
