@@ -21,8 +21,8 @@ tool=$(cached_python_packages lint-python scripts/lint-python.txt)
 failed=0
 "$tool/bin/ruff" check --no-cache --config scripts/ruff.toml -- "${files[@]}" || failed=1
 "$tool/bin/ruff" format --check --no-cache --config scripts/ruff.toml -- "${files[@]}" || failed=1
-PYTHONPATH=$tool python3 -m mypy --strict --ignore-missing-imports --python-version 3.10 --cache-dir target/mypy -- "${tools[@]}" || failed=1
+PYTHONPATH=$tool python3 -m mypy --strict --ignore-missing-imports --python-version 3.14 --cache-dir target/mypy -- "${tools[@]}" || failed=1
 # The SDK is checked against the types of its dependency.
 packages=$(cached_python_packages sdk-python sdk/python/requirements/test.txt)
-PYTHONPATH=$tool:$packages python3 -m mypy --strict --python-version 3.10 --cache-dir target/mypy-sdk -- "${sdk[@]}" || failed=1
+PYTHONPATH=$tool:$packages python3 -m mypy --strict --python-version 3.14 --cache-dir target/mypy-sdk -- "${sdk[@]}" || failed=1
 exit $failed

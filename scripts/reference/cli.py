@@ -33,7 +33,7 @@ class Option:
     text: str = field(compare=False)
 
     @staticmethod
-    def parse(match: re.Match[str]) -> "Option":
+    def parse(match: re.Match[str]) -> Option:
         return Option(match[1], tuple(match[0].split()), match[0].rstrip())
 
 
@@ -51,7 +51,7 @@ class OptionGroup:
 class Command:
     name: str
     help: str
-    subcommands: list["Command"]
+    subcommands: list[Command]
 
     @property
     def description(self) -> str:
@@ -66,7 +66,7 @@ class Command:
     def options(self) -> list[Option]:
         return [Option.parse(match) for match in OPTION.finditer(self.help.partition(EXAMPLES)[0])]
 
-    def descendants(self) -> Iterator["Command"]:
+    def descendants(self) -> Iterator[Command]:
         for subcommand in self.subcommands:
             yield subcommand
             yield from subcommand.descendants()

@@ -44,7 +44,7 @@ class Item:
     kind: str = ""
     doc: str = ""
     options: set[str] = field(default_factory=set)
-    members: list["Item"] = field(default_factory=list)
+    members: list[Item] = field(default_factory=list)
     # The values in the `Default` implementation of a struct, as TOML.
     defaults: dict[str, str] = field(default_factory=dict)
 

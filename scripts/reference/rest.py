@@ -9,13 +9,12 @@ import time
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from page import GenerationError, document, link, paragraph, sentence, table
 
-Json = dict[str, Any]
-Response = tuple[str, Json]
-Item = TypeVar("Item")
+type Json = dict[str, Any]
+type Response = tuple[str, Json]
 
 SHARED = "Shared parameters"
 START_ATTEMPTS = 3
@@ -139,7 +138,7 @@ def repeated(parameters: list[Json]) -> list[Json]:
     return [each for _, each in sorted({each["name"]: each for each in ranked}.items())]
 
 
-def common(lists: list[list[Item]]) -> list[Item]:
+def common[Item](lists: list[list[Item]]) -> list[Item]:
     """Returns the items that are in every list."""
     return [item for item in lists[0] if all(item in each for each in lists)]
 

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # test.sh [all] [PYTEST_OPTION...]: tests the Python SDK against a devnet of the program in BIZRA_NODE_BINARY.
 # `all` adds the slow tests, which need a package index, the Debian packages git, python3-venv and softhsm2, and
-# PostgreSQL's programs in BIZRA_POSTGRES, which `tests/with.sh postgres` provides.
+# PostgreSQL's programs in BIZRA_POSTGRES, which `tests/with.sh postgres` provides. They also need Python
+# 3.14, because Beancount has no wheel for Python 3.15.
 #
 # test.sh environment: prints the PYTHONPATH with which a program imports `bizra` from this checkout.
 #

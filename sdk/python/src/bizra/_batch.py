@@ -17,7 +17,7 @@ from .responses import Receipt
 from .transaction import transaction_id
 
 # A receipt, a rejection, or None for a pending transaction.
-Result = Receipt | RequestError | None
+type Result = Receipt | RequestError | None
 
 _BATCH_MAX_TRANSACTIONS = 1024
 _BATCH_MAX_BYTES = 2**20

@@ -10,7 +10,7 @@ from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 # Projective coordinates (X, Y, Z) of the point (X/Z, Y/Z) on the curve -x² + y² = 1 + D·x²·y².
-_Point = tuple[int, int, int]
+type _Point = tuple[int, int, int]
 
 _P = 2**255 - 19
 _D = -121665 * pow(121666, -1, _P) % _P
@@ -26,7 +26,7 @@ def verify(public_key: bytes, message: bytes, signature: bytes) -> bool:
     try:
         # OpenSSL is much faster, and ZIP-215 accepts every signature that it accepts.
         Ed25519PublicKey.from_public_bytes(public_key).verify(signature, message)
-    except (InvalidSignature, ValueError):
+    except InvalidSignature, ValueError:
         return verify_cofactored(public_key, message, signature)
     return True
 

@@ -11,14 +11,12 @@ import time
 from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager, suppress
 from email.utils import mktime_tz, parsedate_tz
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import urlsplit
 
 from ._encoding import as_integer, as_text, parse_json
 from ._proxy import proxy_for
 from .errors import HistoryChanged, RequestError
-
-_T = TypeVar("_T")
 
 RESPONSE_MAX_BYTES = 4 * 2**20
 _IDLE_CONNECTIONS_MAX = 16
@@ -95,11 +93,11 @@ class Transport:
             if idle is not None:
                 try:
                     return self._exchange(idle, path, headers, body, deadline)
-                except (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError):
+                except ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError:
                     pass  # The server may have closed the idle connection. Every request is safe to repeat.
             return self._exchange(self._connection(), path, headers, body, deadline)
 
-    def stream(self, path: str, headers: dict[str, str]) -> Generator[bytes, None, None]:
+    def stream(self, path: str, headers: dict[str, str]) -> Generator[bytes]:
         """Yields a response in pieces as they arrive, over a connection of its own."""
         headers = self._authorization() | headers
         connection = self._connection()
@@ -225,7 +223,7 @@ class Transport:
             raise RequestError("NoResponse", f"{server}: {error!r:.200}", transient=True) from error
 
 
-def convert_response(body: Any, convert: Callable[[Any], _T]) -> _T:
+def convert_response[T](body: Any, convert: Callable[[Any], T]) -> T:
     try:
         return convert(body)
     except (ValueError, LookupError, TypeError, AttributeError) as error:
@@ -246,7 +244,7 @@ def problem_error(status: int, content: bytes, retry_after: float = 0) -> Reques
         if reason == "HistoryChanged":
             return HistoryChanged(detail, as_integer(problem["commonHeight"]))
         transient = transient or problem.get("retry") is True
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         reason = "HttpError"
         detail = f"status {status}: {content[:200].decode(errors='replace')!r}"
     return RequestError(reason, detail, status, transient, retry_after)

@@ -1,41 +1,40 @@
 """Follows the cursors of a listing. Any page can be short or empty."""
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 from urllib.parse import quote
 
 from ._encoding import as_list, as_text
 from ._http import bad_response
 from .errors import RequestError
 
-_T = TypeVar("_T")
 _PAGE_ROWS = 1000
 
 
 class Read(Protocol):
-    def __call__(self, path: str, convert: Callable[[Any], _T]) -> _T: ...
+    def __call__[T](self, path: str, convert: Callable[[Any], T]) -> T: ...
 
 
-class Rows(Iterable[_T]):
+class Rows[T](Iterable[T]):
     """Unlike a generator, this is not silently empty in a second loop."""
 
-    def __init__(self, start: Callable[[], Iterator[_T]]) -> None:
+    def __init__(self, start: Callable[[], Iterator[T]]) -> None:
         self._start = start
 
-    def __iter__(self) -> Iterator[_T]:
+    def __iter__(self) -> Iterator[T]:
         return self._start()
 
 
-def paged(read: Read, path: str, field: str, convert: Callable[[Any], _T]) -> tuple[Any, Iterable[_T]]:
+def paged[T](read: Read, path: str, field: str, convert: Callable[[Any], T]) -> tuple[Any, Iterable[T]]:
     """Returns the first page, and the rows in `field` of all pages. A row inherits the fields of its page."""
 
-    def convert_page(body: Any) -> tuple[Any, list[_T], str]:
+    def convert_page(body: Any) -> tuple[Any, list[T], str]:
         return body, [convert(body | row) for row in as_list(body[field])], as_text(body.get("next", ""))
 
     path = f"{path}&limit={_PAGE_ROWS}"
     first, first_rows, first_cursor = read(path, convert_page)
 
-    def all_rows() -> Iterator[_T]:
+    def all_rows() -> Iterator[T]:
         yield from first_rows
         cursor = first_cursor
         while cursor:

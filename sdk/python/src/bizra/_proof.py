@@ -64,7 +64,7 @@ class Proof:
     block_path: list[bytes]
 
     @classmethod
-    def from_json(cls, value: object) -> "Proof":
+    def from_json(cls, value: object) -> Proof:
         paths = ("transactionPath", "receiptPath", "blockPath")
         fields = as_object(value, "transactionId", "height", "checkpoint", "index", "transactions", "outcome", *paths)
         return cls(

@@ -4,13 +4,10 @@ import math
 import random
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 from .errors import RequestError
 
 READ_RETRY_SECONDS = 10.0
-
-_T = TypeVar("_T")
 
 
 class Backoff:
@@ -34,7 +31,7 @@ class Backoff:
         time.sleep(pause)
 
 
-def with_retries(operation: Callable[[], _T], is_transient: Callable[[Exception], bool]) -> _T:
+def with_retries[T](operation: Callable[[], T], is_transient: Callable[[Exception], bool]) -> T:
     """Repeats an operation for about 10 seconds after its first transient failure."""
     deadline = math.inf
     backoff = Backoff()

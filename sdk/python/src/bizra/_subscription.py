@@ -20,7 +20,7 @@ class Cursor(NamedTuple):
     position: Position
 
     @classmethod
-    def parse(cls, text: str) -> "Cursor":
+    def parse(cls, text: str) -> Cursor:
         if not (match := re.fullmatch("([0-9]+:[0-9]+)(:[!-~]+)?", text)):
             raise ValueError(f"expected a cursor or a position of the form HEIGHT:INDEX, not {text!r:.200}")
         return cls(text, Position.parse(match[1]))
@@ -28,7 +28,7 @@ class Cursor(NamedTuple):
 
 def subscribe(
     transport: Transport, query: Mapping[str, str], last: Cursor | None, on_progress: Callable[[str], object] | None
-) -> Generator[Event, None, None]:
+) -> Generator[Event]:
     """Yields the events after `last`. `on_progress` runs outside the retry loop, so its errors reach the caller."""
     with closing(_updates(transport, query, last)) as updates:
         for cursor, event in updates:
@@ -40,7 +40,7 @@ def subscribe(
 
 def _updates(
     transport: Transport, query: Mapping[str, str], last: Cursor | None
-) -> Generator[tuple[Cursor, Event | None], None, None]:
+) -> Generator[tuple[Cursor, Event | None]]:
     """Yields each new cursor, with its event if it has one."""
     follow = query["follow"] == "true"
     backoff = Backoff(READ_RETRY_SECONDS)
@@ -82,7 +82,7 @@ def _is_new(cursor: Cursor, event: Event | None, last: Cursor | None) -> bool:
     return event is None and cursor.position == last.position and cursor != last
 
 
-def _connect(transport: Transport, query: Mapping[str, str], last: Cursor | None) -> Generator[bytes, None, None]:
+def _connect(transport: Transport, query: Mapping[str, str], last: Cursor | None) -> Generator[bytes]:
     """Requests cursors, or positions from an older node. Each connection can reach a different version."""
     path = f"/v1/events?{urlencode(query)}"
     try:

@@ -45,7 +45,7 @@ class AssetDefinition:
     powers: Powers = Powers()  # noqa: RUF009 (immutable)
 
     @classmethod
-    def from_json(cls, body: Any) -> "AssetDefinition":
+    def from_json(cls, body: Any) -> AssetDefinition:
         roles = Roles(*(Address.parse(body["roles"][name]) for name in Roles._fields))
         powers = Powers(*(as_bool(body["powers"][name]) for name in Powers._fields))
         return cls(as_text(body["code"]), as_integer(body["decimals"]), roles, as_decimal(body["cap"]), powers)
@@ -131,4 +131,5 @@ class SetKeys:
     keys: Sequence[Address]
 
 
+# A `type` statement would not work with `isinstance`.
 Action = Pay | CreateAsset | Mint | Burn | SetHolder | Clawback | SetAsset | SetKeys

@@ -30,7 +30,7 @@ class Address:
             raise AddressError("a public key must be 32 bytes; use Address.parse for text")
 
     @classmethod
-    def parse(cls, address: "str | Address") -> "Address":
+    def parse(cls, address: str | Address) -> Address:
         """Reads either text form. An `Address` is returned unchanged."""
         if isinstance(address, Address):
             return address

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing
 from datetime import datetime
-from typing import Any, TypeVar
+from typing import Any, Self
 
 from ._batch import Batches, submit_one
 from ._consensus import decode_headers
@@ -25,7 +25,6 @@ from .reports import Change, Changes, ListedHolding, Movement, Statement, bounda
 from .responses import Account, AccountKeys, Asset, Chain, Holding, Receipt
 from .transaction import Atomic, Transaction, UnsignedTransaction
 
-_T = TypeVar("_T")
 _WAIT_MAX_SECONDS = 5.0
 
 
@@ -52,7 +51,7 @@ class Client:
         self._transport = Transport(url, token, ca_file, timeout)
         self._batches = Batches(self._transport, self.poll_receipt)
 
-    def __enter__(self) -> "Client":  # noqa: PYI034 (`Self` needs Python 3.11)
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -226,7 +225,7 @@ class Client:
         assets: Iterable[int] = (),
         follow: bool = True,
         on_progress: Callable[[str], object] | None = None,
-    ) -> Generator[Event, None, None]:
+    ) -> Generator[Event]:
         """Yields each event once and in order, across reconnects.
 
         The events begin at `start`, or after the cursor or position `after`, or else with the first block after this
@@ -262,7 +261,7 @@ class Client:
         path = _transaction_path(transaction_id)
         backoff = Backoff(timeout)
 
-        def await_read(path: str, convert: Callable[[Any], _T]) -> _T:
+        def await_read[T](path: str, convert: Callable[[Any], T]) -> T:
             return self._read(path, convert, backoff, awaited=("NotFound", "FutureHeight"))
 
         transaction = self._read(path, lambda body: body.get("transaction"), awaited=("NotFound",))
@@ -315,9 +314,9 @@ class Client:
             links += page
             epoch = following
 
-    def _read(
-        self, path: str, convert: Callable[[Any], _T], backoff: Backoff | None = None, awaited: tuple[str, ...] = ()
-    ) -> _T:
+    def _read[T](
+        self, path: str, convert: Callable[[Any], T], backoff: Backoff | None = None, awaited: tuple[str, ...] = ()
+    ) -> T:
         """Repeats a query after transient failures and after the `awaited` reasons."""
         backoff = backoff or Backoff(READ_RETRY_SECONDS)
         while True:

@@ -2,6 +2,7 @@
 
 from typing import TYPE_CHECKING
 
+# These modules import this one. Their names stay quoted, because `inspect.signature` evaluates annotations.
 if TYPE_CHECKING:
     from .responses import Receipt
     from .status import Blocker
@@ -85,7 +86,7 @@ class NotApplied(_ReasonedError):
     was executed and failed.
     """
 
-    def __init__(self, reason: str, detail: str, receipt: "Receipt | None" = None) -> None:
+    def __init__(self, reason: str, detail: str, receipt: "Receipt | None" = None) -> None:  # noqa: UP037
         super().__init__(reason, detail)
         self.receipt = receipt
 
@@ -93,7 +94,7 @@ class NotApplied(_ReasonedError):
 class OutcomeUnknown(_ReasonedError):
     """The payment may have been applied, or may be applied later. Call `pay` again with this `id`."""
 
-    def __init__(self, reason: str, detail: str, id: str, blocker: "Blocker | None" = None) -> None:
+    def __init__(self, reason: str, detail: str, id: str, blocker: "Blocker | None" = None) -> None:  # noqa: UP037
         super().__init__(reason, detail)
         self.args = (reason, detail, id)
         self.id = id

@@ -30,7 +30,7 @@ class Position(NamedTuple):
     event_index: int
 
     @classmethod
-    def parse(cls, position: "str | Position") -> "Position":
+    def parse(cls, position: str | Position) -> Position:
         height, _, index = str(position).partition(":")
         try:
             return cls(as_decimal(height), as_decimal(index))

@@ -2,8 +2,8 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
-from typing import Any, TypeVar
+from datetime import UTC, datetime, timedelta
+from typing import Any
 
 from ._encoding import as_bool, as_bytes, as_decimal, as_integer, as_list, as_text, check_unsigned
 from ._pages import Rows
@@ -11,8 +11,7 @@ from .address import Address
 from .amounts import format_amount
 from .errors import RequestError
 
-_T = TypeVar("_T")
-_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 @dataclass(frozen=True)
@@ -25,7 +24,7 @@ class Unit:
     issuer: Address | None
 
     @classmethod
-    def from_json(cls, body: Any) -> "Unit":
+    def from_json(cls, body: Any) -> Unit:
         code = _optional(body, "code", as_text)
         issuer = _optional(body, "issuer", Address.parse)
         return cls(as_integer(body["asset"]), code, as_integer(body["decimals"]), issuer)
@@ -59,7 +58,7 @@ class Movement:
     memo: bytes
 
     @classmethod
-    def from_json(cls, body: Any) -> "Movement":
+    def from_json(cls, body: Any) -> Movement:
         amount = as_text(body["amount"])
         return cls(
             as_integer(body["height"]),
@@ -92,7 +91,7 @@ class Statement:
     movements: Iterable[Movement]
 
     @classmethod
-    def from_json(cls, body: Any, movements: Iterable[Movement]) -> "Statement":
+    def from_json(cls, body: Any, movements: Iterable[Movement]) -> Statement:
         opening = _optional(body, "openingBalance", as_decimal)
         closing = _optional(body, "closingBalance", as_decimal)
         return cls(
@@ -119,7 +118,7 @@ class ListedHolding:
     height: int
 
     @classmethod
-    def from_json(cls, body: Any) -> "ListedHolding":
+    def from_json(cls, body: Any) -> ListedHolding:
         return cls(
             Address.parse(body["address"]),
             Unit.from_json(body),
@@ -147,7 +146,7 @@ class Change:
     memo: bytes
 
     @classmethod
-    def from_json(cls, body: Any) -> "Change":
+    def from_json(cls, body: Any) -> Change:
         keys = body.get("keys", {})
         return cls(
             as_integer(body["height"]),
@@ -174,7 +173,7 @@ class Changes:
     changes: Iterable[Change]
 
     @classmethod
-    def from_json(cls, body: Any, changes: Iterable[Change]) -> "Changes":
+    def from_json(cls, body: Any, changes: Iterable[Change]) -> Changes:
         return cls(as_integer(body["height"]), as_bool(body["complete"]), _gaps(body), changes)
 
 
@@ -205,5 +204,5 @@ def _gaps(body: Any) -> tuple[Gap, ...]:
     return tuple(Gap(as_text(gap["reason"]), as_text(gap["message"])) for gap in as_list(body["gaps"]))
 
 
-def _optional(body: Any, name: str, convert: Callable[[Any], _T]) -> _T | None:
+def _optional[T](body: Any, name: str, convert: Callable[[Any], T]) -> T | None:
     return None if body.get(name) is None else convert(body[name])

@@ -22,7 +22,7 @@ class Chain:
     minimum_fee: int
 
     @classmethod
-    def from_json(cls, body: Any) -> "Chain":
+    def from_json(cls, body: Any) -> Chain:
         return cls(
             as_text(body["chainId"]),
             as_bytes(body["genesisHash"], 32).hex(),
@@ -49,7 +49,7 @@ class Account:
     height: int
 
     @classmethod
-    def from_json(cls, body: Any) -> "Account":
+    def from_json(cls, body: Any) -> Account:
         return cls(
             Address.parse(body["address"]),
             as_decimal(body["balance"]),
@@ -70,7 +70,7 @@ class AccountKeys:
     height: int
 
     @classmethod
-    def from_json(cls, body: Any) -> "AccountKeys":
+    def from_json(cls, body: Any) -> AccountKeys:
         keys = tuple(map(Address.parse, body["keys"]))
         return cls(Address.parse(body["address"]), as_integer(body["threshold"]), keys, as_integer(body["height"]))
 
@@ -87,7 +87,7 @@ class Asset:
     height: int
 
     @classmethod
-    def from_json(cls, body: Any) -> "Asset":
+    def from_json(cls, body: Any) -> Asset:
         return cls(
             as_integer(body["asset"]),
             Address.parse(body["issuer"]),
@@ -110,7 +110,7 @@ class Holding:
     height: int
 
     @classmethod
-    def from_json(cls, body: Any) -> "Holding":
+    def from_json(cls, body: Any) -> Holding:
         return cls(
             as_integer(body["asset"]),
             Address.parse(body["address"]),
@@ -133,7 +133,7 @@ class Receipt:
     failed_action: int | None = None
 
     @classmethod
-    def from_json(cls, body: Any) -> "Receipt":
+    def from_json(cls, body: Any) -> Receipt:
         if body["status"] not in ("Applied", "Failed"):
             raise ValueError("a receipt's status must be Applied or Failed")
         failure = as_text(body["failure"]) if body["status"] == "Failed" else None

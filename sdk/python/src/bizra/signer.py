@@ -33,7 +33,7 @@ class Signer:
         self._sign = sign
 
     @classmethod
-    def from_secret_key(cls, secret_key: bytes) -> "Signer":
+    def from_secret_key(cls, secret_key: bytes) -> Signer:
         """Uses a 32-byte secret key. `secrets.token_bytes(32)` creates one."""
         if not isinstance(secret_key, bytes) or len(secret_key) != 32:
             raise SignerError("a secret key must be 32 bytes")
@@ -43,7 +43,7 @@ class Signer:
         return signer
 
     @classmethod
-    def from_key_file(cls, path: str | os.PathLike[str]) -> "Signer":
+    def from_key_file(cls, path: str | os.PathLike[str]) -> Signer:
         """Reads a file of 64 hex digits, as `bizra-node keygen` writes it, in UTF-8 or UTF-16."""
         try:
             with open(path, "rb") as file:

@@ -79,7 +79,7 @@ class Transfer:
         object.__setattr__(self, "amount", amount)
         object.__setattr__(self, "memo", _memo_bytes(memo))
 
-    def sign(self, signer: Signer, *, chain_id: str, nonce: int, fee: int, expiry_height: int) -> "Transaction":
+    def sign(self, signer: Signer, *, chain_id: str, nonce: int, fee: int, expiry_height: int) -> Transaction:
         """Signs this transfer without contacting a node."""
         header = _Header(chain_id, signer.address, nonce, fee, expiry_height)
         unsigned = encode_transfer(self.recipient, self.amount, self.memo, header)
@@ -107,7 +107,7 @@ class Atomic:
         nonce: int,
         fee: int,
         expiry_height: int,
-    ) -> "UnsignedTransaction":
+    ) -> UnsignedTransaction:
         """Encodes the actions in format 2 without contacting a node. All keys in `signers` must then sign."""
         if not re.fullmatch("[0-9a-fA-F]{64}", genesis_hash):
             raise ValueError("genesis_hash must be 64 hex digits")
@@ -140,7 +140,7 @@ class Transaction(_Fields):
     encoded: bytes
 
     @classmethod
-    def decode(cls, encoded: bytes) -> "Transaction":
+    def decode(cls, encoded: bytes) -> Transaction:
         """Decodes a transaction without verifying its signatures, or raises `DecodeError`."""
         encoded = bytes(memoryview(encoded))
         return cls(**vars(_decode(encoded)), encoded=encoded)
@@ -165,7 +165,7 @@ class UnsignedTransaction(_Fields):
     message: bytes
 
     @classmethod
-    def decode(cls, message: bytes) -> "UnsignedTransaction":
+    def decode(cls, message: bytes) -> UnsignedTransaction:
         """Decodes a message, so that a co-signer can inspect it, or raises `DecodeError`."""
         message = bytes(memoryview(message))
         if not message.startswith(_SIGNING_PREFIXES[2] + b"\2"):

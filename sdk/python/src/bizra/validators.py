@@ -21,7 +21,7 @@ class ValidatorList:
     powers: Mapping[bytes, int]
 
     @classmethod
-    def from_genesis(cls, genesis: bytes) -> "ValidatorList":
+    def from_genesis(cls, genesis: bytes) -> ValidatorList:
         """Derives the list of epoch 0 from the exact bytes of the genesis file."""
         genesis_hash = sha256(genesis)
         try:
@@ -32,7 +32,7 @@ class ValidatorList:
             raise DecodeError("Malformed", f"this is not a genesis file: {error!r}") from error
 
     @classmethod
-    def from_json(cls, document: str | bytes) -> "ValidatorList":
+    def from_json(cls, document: str | bytes) -> ValidatorList:
         """Reads the content of a validator list file."""
         try:
             names = ("version", "chainId", "genesisHash", "domain", "epoch", "validators")
@@ -62,7 +62,7 @@ class ValidatorList:
         """Returns whether the keys have more than two thirds of the power."""
         return 3 * sum(self.powers.get(key, 0) for key in set(keys)) > 2 * sum(self.powers.values())
 
-    def advance(self, links: str | Iterable[str], epoch: int = 2**64 - 1) -> "ValidatorList":
+    def advance(self, links: str | Iterable[str], epoch: int = 2**64 - 1) -> ValidatorList:
         """Follows a link archive, given as its text or its lines, up to `epoch` or the end of the archive.
 
         Links that change nothing may be missing. Save the result, so that later receipts need no links.
@@ -83,7 +83,7 @@ class ValidatorList:
                 raise InvalidReceipt("InvalidLink", f"line {number} of the link archive: {error}") from error
         return current
 
-    def _follow(self, link: Link) -> "ValidatorList":
+    def _follow(self, link: Link) -> ValidatorList:
         vote = link.certificate.vote
         signatures = link.certificate.signatures
         keys = list(self.powers)

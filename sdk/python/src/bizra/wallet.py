@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import NamedTuple, Self
 
 from . import _ed25519
 from ._encoding import check_unsigned
@@ -111,7 +111,7 @@ class Wallet:
         self._start_locks: dict[int, threading.Lock] = {}
         self._running = _Running(os.getpid(), self._start())
 
-    def __enter__(self) -> "Wallet":  # noqa: PYI034 (`Self` needs Python 3.11)
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:

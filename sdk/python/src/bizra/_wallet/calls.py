@@ -31,7 +31,7 @@ class Call:
     # The payment's nonce when the call began to wait.
     nonce: int | None = None
 
-    def inherit(self, earlier: "Call") -> None:
+    def inherit(self, earlier: Call) -> None:
         """Takes the co-signers and the request of an earlier call for the same ID, unless this call has its own."""
         self.co_signers = self.co_signers or earlier.co_signers
         if self.request is None:

@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Sequence
+from itertools import batched
 
 from .._retry import Backoff
 from ..errors import StoreError
@@ -123,8 +124,8 @@ class Delivery:
             awaited = context.calls.waiting_ids()
 
         ids = [id for id in awaited if id not in still_open]
-        for start in range(0, len(ids), GROUP_MAX):
-            self._answer_group(ids[start : start + GROUP_MAX], started)
+        for group in batched(ids, GROUP_MAX, strict=False):
+            self._answer_group(group, started)
 
     def _answer_group(self, ids: Sequence[str], started: float) -> None:
         context = self._context

@@ -17,7 +17,7 @@ from ..transaction import Atomic, Transaction, _Header, encode_atomic, encode_tr
 from .record import Version, single_payment
 
 # Distinct keys, in the order of their signatures.
-Signers = tuple[Signer, ...]
+type Signers = tuple[Signer, ...]
 
 
 def ordered(signers: Iterable[Signer]) -> Signers:

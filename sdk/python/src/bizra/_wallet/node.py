@@ -4,7 +4,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Sequence
 from http import HTTPStatus
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from .._batch import Result
 from .._encoding import as_bool, as_decimal
@@ -16,7 +16,6 @@ from ..responses import Account, AccountKeys, Chain, Holding, Receipt
 from .decision import REJECTIONS, Response
 from .store import GROUP_MAX
 
-_T = TypeVar("_T")
 _CHAIN_MAX_AGE_SECONDS = 10
 _OUTCOME_WAIT_SECONDS = 2
 _LAGGING_READS_MAX = 2
@@ -103,7 +102,7 @@ class Node:
             results += self.submit_some(transactions[len(results) :])
         return results
 
-    def _read(self, path: str, convert: Callable[[Any], _T]) -> _T:
+    def _read[T](self, path: str, convert: Callable[[Any], T]) -> T:
         self._pace()
         try:
             body = self._client._transport.request(f"{path}?minHeight={self._height}")

@@ -20,7 +20,7 @@ class PostgresStore(SqlStore):
         super().__init__("postgres")
         try:
             settings = conninfo_to_dict(url)
-        except (psycopg.Error, ValueError):
+        except psycopg.Error, ValueError:
             settings = None
         # The driver's errors quote a malformed URL, and any part of a password that it mistakes for another field.
         if settings is None or any("@" in str(settings.get(name)) for name in ("host", "port", "dbname")):

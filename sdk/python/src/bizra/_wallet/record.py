@@ -67,10 +67,10 @@ class Record(NamedTuple):
         id = transaction_id(self.versions[outcome.version].encoded)
         return Receipt(id, outcome.height, outcome.index, outcome.reason, outcome.failed_action)
 
-    def with_version(self, version: Version, cost: int) -> "Record":
+    def with_version(self, version: Version, cost: int) -> Record:
         return self._replace(versions=(*self.versions, version), cost=cost)
 
-    def with_outcome(self, outcome: Outcome) -> "Record":
+    def with_outcome(self, outcome: Outcome) -> Record:
         assert self.outcome is None
         return self._replace(is_open=False, outcome=outcome, cost=self.cost if outcome.reason is None else 0)
 

@@ -117,7 +117,7 @@ class Renewal:
         try:
             request = request_of(old)
             first_request = record.request()
-        except (StoreError, DecodeError):
+        except StoreError, DecodeError:
             return None  # A validator operation, or a damaged first version.
 
         call = context.calls.newest(record.id) if record.account == context.account else None

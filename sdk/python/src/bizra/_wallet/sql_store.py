@@ -13,7 +13,7 @@ from .log import log
 from .record import CANCELED, Outcome, Record, SenderRecord, Version
 from .store import Position, StoreUnavailable
 
-Rows = Sequence[Sequence[Any]]
+type Rows = Sequence[Sequence[Any]]
 
 _FORMAT = "1"
 _ID_MAX_BYTES = 1024

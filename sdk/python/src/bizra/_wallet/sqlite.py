@@ -17,7 +17,7 @@ _COLUMNS = "id, account, sender, nonce, revision, open, cost, body"
 _NONCE_COLUMN = 3
 _AS_ONE_ROW = f"WITH found({_COLUMNS}) AS ({{}}) SELECT json_group_array(json_array({_COLUMNS})) FROM found"
 
-_stores: "weakref.WeakSet[SqliteStore]" = weakref.WeakSet()
+_stores: weakref.WeakSet[SqliteStore] = weakref.WeakSet()
 _stores_lock = threading.Lock()
 _held_during_fork = ExitStack()
 

@@ -5,6 +5,7 @@ import re
 import threading
 from collections.abc import Sequence
 from contextlib import ExitStack, closing, suppress
+from itertools import batched
 
 from .._retry import with_retries
 from ..errors import JournalError, StoreError
@@ -18,7 +19,7 @@ from .record import Record
 from .sql_store import SqlStore, check_id
 from .store import GROUP_MAX, Conflict, MemoryStore, Store
 
-JournalOption = Journal | str | os.PathLike[str]
+type JournalOption = Journal | str | os.PathLike[str]
 
 _POSTGRES_SCHEMES = ("postgres://", "postgresql://")
 # A mistyped URL or a libpq connection string must not give each replica a file of its own.
@@ -112,9 +113,8 @@ class Storage:
         by_id = dict(self.history.records) if self.history else {}
         by_id.update({record.id: record for record in unfinished})
 
-        records = list(by_id.values())
-        for start in range(0, len(records), GROUP_MAX):
-            self._import(records[start : start + GROUP_MAX])
+        for group in batched(by_id.values(), GROUP_MAX, strict=False):
+            self._import(group)
 
     def _journal_store(self, journal: Journal, keyring: Keyring) -> Store:
         entries = load(journal)
