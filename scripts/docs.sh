@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# docs.sh build: builds the manual as a searchable site in target/site, with MkDocs. Needs Python 3.10 or later.
+# docs.sh build: builds the manual as a searchable site in target/site, with MkDocs. Needs Python 3.14 or later.
 # docs.sh check: checks the relative links and anchors in all tracked Markdown files, with lychee.
 #
 # The first run of each command installs its tool into the cache. Later runs need no network.
@@ -7,10 +7,10 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . scripts/cached.sh
 
-MERMAID_VERSION=11.12.0
-MERMAID_SHA256=93492e4d609be83653a41c435f4cbd7e74419f7fa6b4fc90a8c983195f64af82
+MERMAID_VERSION=13.0.0
+MERMAID_SHA256=b53f1c4cf2da9c6c17fc1f09c47e5468a53df95b946bf971de53fcd675e0400f
 
-# download_mermaid DIRECTORY: unpacks the script that draws the diagrams, and its license.
+# download_mermaid DIRECTORY: unpacks the script that draws the diagrams, and its licenses.
 download_mermaid() {
     local nodejs archive=$1/mermaid-$MERMAID_VERSION.tgz
     nodejs=$(tools/servers/nodejs.sh)
@@ -18,7 +18,8 @@ download_mermaid() {
     PATH=$nodejs:$PATH npm pack --loglevel error --pack-destination "$1" "mermaid@$MERMAID_VERSION" >&2
     sha256sum --check --status <<<"$MERMAID_SHA256  $archive" ||
         { echo "docs.sh: $archive does not match MERMAID_SHA256; check your npm registry" >&2; exit 1; }
-    tar --extract --file "$archive" --directory "$1" --transform 's#.*/##' package/dist/mermaid.min.js package/LICENSE
+    tar --extract --file "$archive" --directory "$1" --transform 's#.*/##' \
+        package/dist/mermaid.min.js package/LICENSE package/THIRD_PARTY_NOTICES
     rm "$archive"
 }
 

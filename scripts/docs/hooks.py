@@ -131,4 +131,6 @@ def on_page_content(html: str, page: Page, **_: object) -> str:
     if '<pre class="mermaid">' not in html:
         return html
     script = get_relative_url("assets/mermaid/mermaid.min.js", page.url)
-    return f'{html}<script src="{script}"></script>'
+    # Mermaid ignores the theme's colors, and its dark edges would be invisible on a dark page.
+    style = "div.mermaid { background: white; border-radius: 0.1rem; padding: 0.5em; }"
+    return f'{html}<style>{style}</style><script src="{script}"></script>'
