@@ -4,6 +4,8 @@
 # used. A TOOL can also be one of our programs, such as bizra-node, which is then built.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# Python packages are installed for the checkout's version, which pyenv would not select in a temporary directory.
+export PYENV_VERSION=${PYENV_VERSION:-$(<"$root/.python-version")}
 
 # provide VARIABLE SCRIPT [ARGUMENT...]
 provide() {

@@ -32,4 +32,4 @@ build() {
     ln -s "$(command -v redis-server || command -v redis-check-rdb)" "$1/redis-server"
     rm -f "$log"
 }
-{ go env GOVERSION GOARCH; cat build.sh {envoy,openapi,definitions}.txt ratelimit/go.{mod,sum}; } | cached edge build
+{ go env GOVERSION GOARCH; python3 --version; cat build.sh {envoy,openapi,definitions}.txt ratelimit/go.{mod,sum}; } | cached edge build
