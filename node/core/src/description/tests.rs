@@ -110,11 +110,14 @@ fn hostile_text_is_escaped_and_ordinary_text_is_kept() {
         ("a\nb\r\x1b[2J\u{9b}", r"a\nb\r\u{1b}[2J\u{9b}"),
         ("\u{202e}\u{2066}\u{200f}\u{61c}", r"\u{202e}\u{2066}\u{200f}\u{61c}"),
         ("\u{200b}\u{2028}\u{feff}\u{3164}", r"\u{200b}\u{2028}\u{feff}\u{3164}"),
+        ("\u{115f}\u{1160}\u{2800}\u{ffa0}", r"\u{115f}\u{1160}\u{2800}\u{ffa0}"),
+        ("\u{308}a", r"\u{308}a"),
         (r"\n \'", r"\\n \\'"),
     ] {
         assert_eq!(escape(text), expected);
     }
-    for text in ["O'Brien \"17\"", "Mu\u{308}ller, 請求書", "فاتورة 17"] {
+    for text in ["O'Brien \"17\"", "Mu\u{308}ller, 請求書", "فاتورة 17", "ใบแจ้งหนี้", "भुगतान"]
+    {
         assert_eq!(escape(text), text);
     }
     assert_eq!(reference(b"\x1b\xff").unwrap(), r"\x1bff");

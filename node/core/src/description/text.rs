@@ -1,19 +1,25 @@
 //! Makes the text of a user safe to show.
 
+use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory as _};
+
 use crate::util::memo;
 
-/// Letters that fonts draw as blank space: the Hangul fillers and the empty Braille pattern.
-const BLANK_LETTERS: [char; 5] = ['\u{115f}', '\u{1160}', '\u{2800}', '\u{3164}', '\u{ffa0}'];
+/// The empty Braille pattern, which fonts draw as blank space.
+const BLANK: char = '\u{2800}';
 
 /// Replaces control, bidirectional and invisible characters with escapes such as `\n` and `\u{202e}`, so that the text
 /// cannot control a terminal, imitate another line or reorder its own. Backslashes are doubled, which keeps different
 /// texts different.
 pub fn escape(text: &str) -> String {
-    // Every quote has gained exactly one backslash.
-    let mut escaped = text.escape_debug().to_string().replace("\\'", "'").replace("\\\"", "\"");
-    for letter in BLANK_LETTERS {
-        if escaped.contains(letter) {
-            escaped = escaped.replace(letter, &letter.escape_unicode().to_string());
+    let mut escaped = String::with_capacity(text.len());
+    for (offset, character) in text.char_indices() {
+        // A leading mark would combine with whatever precedes the text.
+        let is_inner_mark = offset > 0 && character.general_category_group() == GeneralCategoryGroup::Mark;
+        match character {
+            '\'' | '"' => escaped.push(character),
+            BLANK => escaped.extend(character.escape_unicode()),
+            _ if is_inner_mark => escaped.push(character),
+            _ => escaped.extend(character.escape_debug()),
         }
     }
     escaped
