@@ -82,7 +82,7 @@ impl Provider {
     }
 
     async fn attempt<T>(&self, request: impl Future<Output = object_store::Result<T>>) -> Result<T, StoreError> {
-        // The library panics on a malformed token from a file or an identity service, which validation does not see.
+        // Validation does not see tokens from a file or an identity service, and the library may panic on odd input.
         let request = AssertUnwindSafe(request).catch_unwind();
         let outcome = match self.client {
             // The HTTP client has its own deadline, which a setting can change.
