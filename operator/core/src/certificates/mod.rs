@@ -13,8 +13,8 @@ use std::time::Duration;
 pub use inspect::{CertificateFacts, inspect};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, DistinguishedName, DnType,
-    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData as _, SanType, SerialNumber,
-    date_time_ymd,
+    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData as _,
+    SanType, SerialNumber, date_time_ymd,
 };
 use sha2::{Digest as _, Sha256};
 
@@ -124,7 +124,7 @@ impl CertificateAuthority {
 
     /// Issues a client certificate for the operator, with its key and renewal time.
     pub fn client(&self, now: u64) -> Result<ClientIdentity, CertificateError> {
-        let key = KeyPair::generate().map_err(crypto("generate the operator's key"))?;
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(crypto("generate the operator's key"))?;
         let issuer = issuer(&self.operator_certificate, &self.operator_key)?;
         let mut parameters = leaf("bizra-operator", now, CLIENT_VALIDITY, key.der_bytes());
         parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
@@ -205,7 +205,7 @@ pub fn is_due(facts: &CertificateFacts, validity: Duration, now: u64) -> bool {
 }
 
 fn self_signed(name: &str, validity_time: Duration, now: u64) -> Result<(String, String), CertificateError> {
-    let key = KeyPair::generate().map_err(crypto("generate a CA key"))?;
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(crypto("generate a CA key"))?;
     let mut parameters = validity(now, validity_time);
     parameters.distinguished_name = named(name);
     parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -274,6 +274,14 @@ mod tests {
     }
 
     const NAMES: NodeNames<'_> = NodeNames { node: "demo-v0", network: "demo", namespace: "default" };
+
+    #[test]
+    fn keys_are_on_the_same_curve_as_those_of_nodes() {
+        let authority = authority();
+        for key in [authority.client(NOW).unwrap().key, authority.operator_key] {
+            assert_eq!(KeyPair::from_pem(&key).unwrap().algorithm(), &PKCS_ECDSA_P256_SHA256);
+        }
+    }
 
     #[test]
     fn a_certificate_is_renewed_at_two_thirds_of_its_life() {
