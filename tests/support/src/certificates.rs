@@ -61,7 +61,9 @@ impl PrivateCa {
 
     /// Issues a certificate for a host name, an IP address or a user.
     pub fn issue(&self, name: &str) -> Issued {
-        let (mut parameters, key) = (CertificateParams::new([name.to_owned()]).unwrap(), KeyPair::generate().unwrap());
+        // Not every client accepts this curve by default.
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).unwrap();
+        let mut parameters = CertificateParams::new([name.to_owned()]).unwrap();
         parameters.distinguished_name.push(DnType::CommonName, name);
         let certificate = parameters.signed_by(&key, &self.issuer).unwrap().pem();
         let folder = self.folder().join(name);

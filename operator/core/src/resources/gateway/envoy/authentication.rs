@@ -115,10 +115,17 @@ pub(super) fn keys(authentication: &AuthenticationSpec) -> Value {
             "name": "envoy.transport_sockets.tls",
             "typed_config": typed("extensions.transport_sockets.tls.v3.UpstreamTlsContext", json!({
                 "sni": host,
-                "common_tls_context": {"validation_context": {
-                    "trusted_ca": {"filename": trusted},
-                    "match_typed_subject_alt_names": [{"san_type": kind, "matcher": {"exact": host}}],
-                }},
+                "common_tls_context": {
+                    // By default, Envoy's client offers neither TLS 1.3 nor the curve of P-384 certificates.
+                    "tls_params": {
+                        "tls_maximum_protocol_version": "TLSv1_3",
+                        "ecdh_curves": ["X25519", "P-256", "P-384"],
+                    },
+                    "validation_context": {
+                        "trusted_ca": {"filename": trusted},
+                        "match_typed_subject_alt_names": [{"san_type": kind, "matcher": {"exact": host}}],
+                    },
+                },
             })),
         });
     }
