@@ -7,7 +7,7 @@ use std::io;
 
 use axum::http::StatusCode;
 use bizra_proto::transport::root_cause;
-use object_store::client::HttpError;
+use object_store::client::{HttpError, HttpErrorKind};
 
 use crate::backup::settings::Values;
 use crate::backup::store::StoreError;
@@ -74,8 +74,9 @@ pub(super) fn classify(error: &object_store::Error, values: &Values) -> StoreErr
         (response.is_transient(), response.describe())
     } else if let Some(tls) = find::<rustls::Error>(error) {
         classify_tls(tls)
-    } else if find::<HttpError>(error).is_some() {
-        let is_permanent = find::<reqwest::Error>(error).is_some_and(|error| error.is_builder() || error.is_redirect());
+    } else if let Some(http) = find::<HttpError>(error) {
+        let is_permanent = http.kind() == HttpErrorKind::InvalidRequest
+            || find::<reqwest::Error>(error).is_some_and(reqwest::Error::is_redirect);
         (!is_permanent, cause)
     } else {
         use io::ErrorKind::{Interrupted, ResourceBusy, StaleNetworkFileHandle, TimedOut};

@@ -121,7 +121,7 @@ async fn each_cloud_reports_the_servers_reason_after_one_request() {
     assert_eq!(failures(&stores[0]).await, [r#"Rejected("HTTP 403 Forbidden: wrong AWS_SECRET_ACCESS_KEY")"#; 3]);
     let error = stores[0].get(&"a".repeat(1 << 16)).await.unwrap_err();
     assert!(matches!(&error, StoreError::Rejected(cause) if cause.contains("too long")), "{error}");
-    let error = stores[0].attempt::<()>(async { panic!("a fault in the library") }).await.unwrap_err();
+    let error = stores[0].attempt::<()>(async { unreachable!("a fault in the library") }).await.unwrap_err();
     assert!(matches!(&error, StoreError::Rejected(cause) if cause.contains("panicked")), "{error}");
 }
 
