@@ -98,11 +98,11 @@ fn between<'a>(text: &'a str, start: &str, end: char) -> &'a str {
 async fn assert_no_new_chain(scenario: &Scenario, network: &Value) -> Result<()> {
     scenario.apply(network).await?;
     scenario.wait_condition(NETWORK, "Stalled", "GenesisMissing", 60).await?;
-    assert!(scenario.names::<Pod>().await?.is_empty());
+    assert_eq!(scenario.names::<Pod>().await?, Vec::<String>::new());
     assert!(scenario.api::<ConfigMap>().get_opt("demo-genesis").await?.is_none());
     let own = format!("{},{}={}", labels::OWNERS, labels::NETWORK_NAMESPACE, scenario.namespace);
     let seeds = Api::<Secret>::all(scenario.client.clone()).list(&ListParams::default().labels(&own)).await?;
-    assert!(seeds.items.is_empty());
+    assert_eq!(seeds.items.len(), 0);
     Ok(())
 }
 

@@ -126,7 +126,7 @@ async fn wait_canary(testbed: &Testbed, tag: &str, reason: &str, with: &str) -> 
     let read_message = || async {
         let status = testbed.scenario.api::<Network>().get(NETWORK).await?.status.unwrap_or_default();
         let found = status.conditions.into_iter().find(|condition| condition.type_ == "UpToDate");
-        anyhow::Ok(found.filter(|found| found.reason == reason).map(|found| found.message).unwrap_or_default())
+        anyhow::Ok(found.filter(|found| found.reason == reason).map_or_default(|found| found.message))
     };
     let is_expected = |message: &str| message.contains(&format!(":{tag}")) && message.contains(with);
     testbed

@@ -71,7 +71,7 @@ async fn one_network_becomes_four_nodes_with_a_genesis_of_their_keys() {
         if reasons.iter().any(|reason| reason == "GenesisCreated") { Ok(reasons) } else { Err("not yet") }
     })
     .await;
-    assert!(!emitted.is_empty());
+    assert!(!emitted.is_empty(), "nothing was emitted");
 
     // The operator stops writing. Some writes follow readiness, so the first periods may still contain one.
     for period in 1.. {

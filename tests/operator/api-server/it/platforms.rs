@@ -79,7 +79,7 @@ async fn equal_quantities_in_another_notation_restart_no_pod() {
     let after = wait_until_observed(&scenario).await;
     let revision = |network: &Network| network.status.as_ref().unwrap().revision.clone();
     assert_eq!(revision(&after), revision(&before));
-    assert!(find(&after.status.unwrap().conditions, condition::UP_TO_DATE).unwrap().status == "True");
+    assert_eq!(find(&after.status.unwrap().conditions, condition::UP_TO_DATE).unwrap().status, "True");
     // A different quantity creates a new revision.
     change(&scenario, resources(json!(1), "1G")).await;
     assert_ne!(revision(&wait_until_observed(&scenario).await), revision(&before));

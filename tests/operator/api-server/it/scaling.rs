@@ -86,7 +86,7 @@ impl Chain {
     async fn wait_for_message(&self, type_: &str, text: &str) {
         eventually(&format!("{type_} says: {text}"), || async {
             let conditions = self.scenario.api::<Network>().get("demo").await.unwrap().status.unwrap().conditions;
-            let message = find(&conditions, type_).map(|found| found.message.clone()).unwrap_or_default();
+            let message = find(&conditions, type_).map_or_default(|found| found.message.clone());
             if message.contains(text) { Ok(()) } else { Err(message) }
         })
         .await;

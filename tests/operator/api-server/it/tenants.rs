@@ -51,7 +51,7 @@ async fn objection<K: Resource<DynamicType = ()>>(client: &Client, scenario: &Sc
     let api = Api::<DynamicObject>::namespaced_with(client.clone(), &scenario.namespace, &resource);
     let object = DynamicObject::new("trial", &resource).data(json!({"spec": spec}));
     let created = api.create(&PostParams { dry_run: true, ..PostParams::default() }, &object).await;
-    created.err().map(|error| error.to_string()).unwrap_or_default()
+    created.err().map_or_default(|error| error.to_string())
 }
 
 /// Returns `base` with the fields of `more`.
@@ -135,7 +135,7 @@ async fn only_a_full_node_with_a_bucket_gets_a_cloud_token(scenario: &Scenario) 
         let object = json!({"metadata": {"name": "backup", "labels": labels}, "spec": spec});
         let dry_run = PostParams { dry_run: true, ..PostParams::default() };
         let created = pods.create(&dry_run, &serde_json::from_value(object.clone()).unwrap()).await;
-        assert_objection(&created.err().map(|error| error.to_string()).unwrap_or_default(), expected, &object);
+        assert_objection(&created.err().map_or_default(|error| error.to_string()), expected, &object);
     }
 }
 
@@ -176,11 +176,7 @@ async fn the_backup_pod_is_admitted_with_each_workload_identity(scenario: &Scena
         for (pod, expected) in [(&writer, expected), (&validator, "a volume must be")] {
             let dry_run = PostParams { dry_run: true, ..PostParams::default() };
             let created = pods.create(&dry_run, &with_token(pod.clone(), webhook)).await;
-            assert_objection(
-                &created.err().map(|error| error.to_string()).unwrap_or_default(),
-                expected,
-                &json!(webhook),
-            );
+            assert_objection(&created.err().map_or_default(|error| error.to_string()), expected, &json!(webhook));
         }
     }
 }

@@ -128,7 +128,7 @@ fn pays_exactly_once(sdk: Sdk) {
     for recipient in ["v0", "v1"].map(owner) {
         let complete =
             || Some(runtime.block_on(received(validator, recipient))).filter(|found| found.len() >= PAYMENTS);
-        assert!(wait("the validator's events", complete) == expected);
+        assert_eq!(wait("the validator's events", complete), expected);
     }
 }
 

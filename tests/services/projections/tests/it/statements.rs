@@ -77,7 +77,7 @@ fn check_balances(chain: &Chain, owner: Address, last: i64) {
             kinds.extend(movements.iter().map(|movement| movement["kind"].as_str().unwrap().to_owned()));
             let heights: BTreeSet<_> = movements.iter().map(|movement| movement["height"].as_i64().unwrap()).collect();
             for height in heights {
-                assert!(!reconcile(chain, account, asset, (height, height)).is_empty());
+                assert!(!reconcile(chain, account, asset, (height, height)).is_empty(), "no movement at {height}");
                 reconcile(chain, account, asset, (height + 1, last));
             }
         }
