@@ -7,7 +7,8 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/../.." && pwd)
 cache=${BIZRA_CACHE:-$HOME/.cache/bizra}
 programs=$("$root/tools/servers/edge/build.sh")
-archive=$cache/image/edge-${programs##*-}.tar
+recipe=$(sha256sum <"$here/gateway-image.sh" | cut -c 1-16)
+archive=$cache/image/edge-${programs##*-}-$recipe.tar
 
 if [[ ! -f $archive ]]; then
     mkdir -p "$cache/image"
@@ -18,9 +19,11 @@ if [[ ! -f $archive ]]; then
     cp "$programs/ratelimit" "$files/bin/"
     cp "$programs/envoy" "$files/usr/local/bin/"
     cp --dereference "$programs/redis-server" "$files/usr/local/bin/redis-server"
-    # Copy their shared libraries to the paths where the loader expects them.
-    ldd "$programs/envoy" "$programs/redis-server" | awk '/=> \//{print $3} $1 ~ /^\/.*ld-linux/{print $1}' | sort -u |
-        while read -r library; do install -D "$library" "$files$library"; done
+    # The image has no ld.so.cache, so the libraries must be in a directory that the loader searches by default.
+    dependencies=$(ldd "$programs/envoy" "$programs/redis-server")
+    awk '/=> \// {print $3}' <<<"$dependencies" | sort -u | xargs install -D --target-directory "$files/usr/lib"
+    loader=$(awk '$1 ~ /^\/.*ld-linux/ {print $1; exit}' <<<"$dependencies")
+    install -D "$loader" "$files$loader"
     cp /etc/ssl/certs/ca-certificates.crt "$files/etc/ssl/certs/"
     printf 'root:x:0:0:root:/:/sbin/nologin\nbizra:x:65532:65532:bizra:/:/sbin/nologin\n' >"$files/etc/passwd"
     # An image is only a manifest, a configuration and a layer, so tar is enough to build it.
