@@ -5,14 +5,12 @@
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/../.." && pwd)
-cache=${BIZRA_CACHE:-$HOME/.cache/bizra}
+. "$root/scripts/cached.sh"
 programs=$("$root/tools/servers/edge/build.sh")
-recipe=$(sha256sum <"$here/gateway-image.sh" | cut -c 1-16)
-archive=$cache/image/edge-${programs##*-}-$recipe.tar
 
-if [[ ! -f $archive ]]; then
-    mkdir -p "$cache/image"
-    work=$(mktemp -d "$cache/image/edge.XXXXXX")
+# build ARCHIVE
+build() {
+    work=$(mktemp -d "$1.XXXXXX")
     trap 'rm -rf "$work"' EXIT
     files=$work/files
     mkdir -p "$files"/{bin,usr/local/bin,etc/ssl/certs,tmp}
@@ -33,8 +31,8 @@ if [[ ! -f $archive ]]; then
     printf '{"architecture":"%s","os":"linux","config":{"Env":["PATH=/usr/local/bin:/bin"]},"rootfs":{"type":"layers","diff_ids":["sha256:%s"]}}' \
         "$architecture" "$layer" >"$work/config.json"
     printf '[{"Config":"config.json","RepoTags":["localhost/bizra-edge:dev"],"Layers":["layer.tar"]}]' >"$work/manifest.json"
-    tar --create --file "$archive.new" --directory "$work" manifest.json config.json layer.tar
-    mv "$archive.new" "$archive"
-    find "$cache/image" -maxdepth 1 -name 'edge-*.tar' ! -path "$archive" -delete
-fi
+    tar --create --file "$1" --directory "$work" manifest.json config.json layer.tar
+}
+
+archive=$({ echo "$programs"; cat "$here/gateway-image.sh"; } | cached edge-image build)
 "$root/scripts/as-root.sh" "${BIZRA_CLUSTER_BIN:-$("$root/tools/cluster/build.sh")}/cluster" load-image "$archive"
