@@ -44,7 +44,8 @@ fn a_node_that_its_peers_left_behind_says_so_and_its_advice_works() {
     let load = run_under_load(&mut devnet);
     devnet.wait_height(1, 3);
     devnet.stop(1);
-    wait_pruned_below(&devnet, devnet.wait_height(VALIDATOR, 1) + 2);
+    // The stopped node may hold a few blocks above the height that the validator reports.
+    wait_pruned_below(&devnet, devnet.wait_height(VALIDATOR, 1) + 32);
     drop(load);
 
     devnet.run(1);
