@@ -1,4 +1,4 @@
-//! Single calls to a node or a gateway. Each has a deadline, and none is retried.
+//! Single calls to a node or a gateway. Each has a deadline, and is repeated only if the caller uses [`retry`].
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -218,8 +218,9 @@ pub(crate) async fn within_deadline<T>(request: impl Future<Output = Result<T, S
     Ok(tokio::time::timeout(CALL_TIMEOUT, request).await.map_err(late)??)
 }
 
-/// Repeats a query for a few seconds while its failures are transient.
-pub(crate) async fn retry<T, F>(query: impl Fn() -> F) -> Result<T, ClientError>
+/// Repeats a query for a few seconds while its failures are transient. Use it for concurrent queries, because a busy
+/// node refuses those that wait too long behind the same client's others.
+pub async fn retry<T, F>(query: impl Fn() -> F) -> Result<T, ClientError>
 where
     F: Future<Output = Result<T, ClientError>>,
 {

@@ -44,7 +44,7 @@ pub use bizra_transaction::{
     Address, AssetCode, AssetDefinition, AssetId, Instruction, KeyList, PartyAction, Powers, Roles, TransactionId,
     UnsignedTransaction,
 };
-pub use client::{Client, Receipt};
+pub use client::{Client, Receipt, retry};
 pub use connection::{Credentials, Remote, node_url};
 pub use delivery::{Agreement, Outcome, random_expiry};
 pub use error::ClientError;

@@ -10,7 +10,7 @@ mod mentions;
 mod preview;
 mod state;
 
-use bizra_client::{Asset, Client};
+use bizra_client::{Asset, Client, ClientError};
 use bizra_ledger::Account;
 use bizra_proto::capacity::Capacity;
 use bizra_simplex::types::Digest;
@@ -153,7 +153,7 @@ pub(crate) async fn recipient(
     payer: Address,
     asset: Option<(AssetId, Asset)>,
     Entered { address, is_checksummed }: Entered,
-) -> Result<Vec<String>, CliError> {
+) -> Result<Vec<String>, ClientError> {
     let mut state = State::default();
     if let Some((id, asset)) = asset {
         state.assets.0.insert(id, asset);

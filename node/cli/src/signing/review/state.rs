@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bizra_client::{Client, ClientError, Holding, v1};
+use bizra_client::{Client, ClientError, Holding, retry, v1};
 use bizra_ledger::Account;
 use bizra_node::description::{KnownAssets, actions, asset_of, assets_of, named_roles};
 use bizra_proto::capacity::Capacity;
@@ -43,7 +43,9 @@ impl State {
         let addresses: BTreeSet<_> = involved.iter().map(|(address, _)| *address).chain(roles).collect();
 
         let accounts = addresses.into_iter().map(|address| async move {
-            Ok::<_, ClientError>((address, client.account(address).await?, current_keys(client, address).await?))
+            let account = retry(|| client.account(address)).await?;
+            let keys = retry(|| current_keys(client, address)).await?;
+            Ok::<_, ClientError>((address, account, keys))
         });
         for (address, v1::GetAccountResponse { balance, nonce, .. }, keys) in try_join_all(accounts).await? {
             state.accounts.insert(address, Account { balance, nonce, has_keys: keys != KeyList::initial(address) });

@@ -6,7 +6,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use bizra_client::{Address, AssetId, Client, Signer};
+use bizra_client::{Address, AssetId, Client, Signer, retry};
 use bizra_test_support::{HANG_TIMEOUT, KillOnDrop, proc};
 use futures::{StreamExt as _, stream};
 use rustix::process::{Pid, Signal, kill_process};
@@ -64,7 +64,8 @@ impl Payroll {
         tokio::runtime::Runtime::new().unwrap().block_on(async {
             let client = &Client::connect(&self.terminal.devnet.url(0)).await.unwrap();
             let check = |(row, to): (u64, Address)| async move {
-                assert_eq!(client.holding(AssetId(1), to, None).await.unwrap().value.balance, row);
+                let holding = retry(|| client.holding(AssetId(1), to, None)).await.unwrap();
+                assert_eq!(holding.value.balance, row);
             };
             stream::iter((1..).zip(self.recipients.iter().copied())).for_each_concurrent(64, check).await;
         });

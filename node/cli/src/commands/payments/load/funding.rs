@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use bizra_client::Client;
+use bizra_client::{Client, retry};
 use bizra_node::api::ADDRESSES_MAX;
 use bizra_proto::v1::accounts_client::AccountsClient;
 use bizra_proto::v1::{AccountState, GetAccountsRequest, GetChainResponse};
@@ -75,7 +75,7 @@ async fn read_group(client: &Client, keys: &[SigningKey]) -> Result<Vec<AccountS
         return Ok(response.into_inner().accounts);
     }
     // Older nodes lack that service, and a proxy may not route it. These calls report any other cause.
-    let reads: Vec<_> = keys.iter().map(|key| client.account(owner_key::address(key))).collect();
+    let reads: Vec<_> = keys.iter().map(|key| retry(|| client.account(owner_key::address(key)))).collect();
     let accounts = stream::iter(reads).buffered(READS_PER_GROUP);
     Ok(accounts.map_ok(|account| AccountState { balance: account.balance, nonce: account.nonce }).try_collect().await?)
 }

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use bizra_client::{Asset, Client};
+use bizra_client::{Asset, Client, ClientError, retry};
 use bizra_proto::capacity::Capacity;
 use bizra_transaction::Address;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -131,8 +131,9 @@ impl Checks<'_> {
 
         let asset = self.asset.map(|asset| (self.plan.currency.id, asset));
         let review = |(number, entered): (usize, Entered)| async move {
-            let is_new = must_count && self.is_new(entered.address).await?;
-            Ok::<_, CliError>((number, is_new, review::recipient(self.client, self.plan.payer, asset, entered).await?))
+            let is_new = must_count && retry(|| self.is_new(entered.address)).await?;
+            let warnings = retry(|| review::recipient(self.client, self.plan.payer, asset, entered)).await?;
+            Ok::<_, ClientError>((number, is_new, warnings))
         };
         let entered = |row: &Row| (row.number, Entered { address: row.recipient, is_checksummed: row.is_checksummed });
         let entered: Vec<_> = rows.into_iter().map(entered).collect();
@@ -169,7 +170,7 @@ impl Checks<'_> {
     }
 
     /// An emptied holding also looks new.
-    async fn is_new(&self, recipient: Address) -> Result<bool, CliError> {
+    async fn is_new(&self, recipient: Address) -> Result<bool, ClientError> {
         Ok(if self.asset.is_some() {
             let holding = self.client.holding(self.plan.currency.id, recipient, None).await?.value;
             holding == bizra_client::Holding::empty(holding.asset)
@@ -198,3 +199,7 @@ pub(super) fn rows(plan: &Plan) -> Vec<String> {
     }
     warnings
 }
+
+#[cfg(test)]
+#[path = "checks_tests.rs"]
+mod tests;
