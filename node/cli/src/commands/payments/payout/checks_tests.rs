@@ -7,6 +7,7 @@ use bizra_node::api::testing::OneNode;
 use bizra_proto::ceremony::GenesisAccount;
 use ed25519_zebra::SigningKey;
 use futures::FutureExt as _;
+use prometheus::proto::{Metric, MetricFamily};
 use tokio::runtime::Builder;
 
 use crate::CommandLine;
@@ -19,7 +20,7 @@ const SLOW_READ: Duration = Duration::from_millis(700);
 
 fn has_refused(node: &OneNode) -> bool {
     let families = node.registry.gather();
-    let mut labels = families.iter().flat_map(|family| family.get_metric()).flat_map(|metric| metric.get_label());
+    let mut labels = families.iter().flat_map(MetricFamily::get_metric).flat_map(Metric::get_label);
     labels.any(|label| label.value() == "ResourceExhausted")
 }
 
