@@ -34,13 +34,13 @@ const WAITING_MAX: usize = 4096;
 const PUBLISHED_AT_ONCE: usize = 4;
 /// Timeout for publishing one event.
 const TIME_LIMIT: Duration = Duration::from_secs(10);
-/// A repeated event for an object within this interval is counted in the series of the first one.
+/// An identical event for an object within this interval is counted in the series of the first one.
 const SERIES_TIME: Duration = Duration::from_mins(6);
 /// Maximum number of events that are remembered for series.
 const REMEMBERED_MAX: usize = 1024;
 
 /// How important an event is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Severity {
     /// Normal operation.
     Normal,
@@ -49,7 +49,7 @@ pub enum Severity {
 }
 
 /// An event to publish for an object.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct NewEvent {
     /// The event type.
     pub severity: Severity,
@@ -105,7 +105,7 @@ impl Publisher {
         let namespace = regarding.namespace.clone().unwrap_or_else(|| "default".to_owned());
         let events: Api<Event> = Api::namespaced(self.client.clone(), &namespace);
 
-        let series_key = (regarding.uid.clone().unwrap_or_default(), new_event.reason.clone());
+        let series_key = (regarding.uid.clone().unwrap_or_default(), new_event.clone());
         let name = format!("{}.{:x}", regarding.name.as_deref().unwrap_or(MANAGER), now.0.as_nanosecond());
         let again = {
             let mut recent = self.recent.lock();
@@ -113,7 +113,6 @@ impl Publisher {
         };
         if let Some((name, count)) = again {
             let series = EventSeries { count, last_observed_time: now };
-            // All other fields of an Event, including its note, are immutable.
             let patch = json!({"series": series});
             return events.patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await.map(drop);
         }
@@ -140,8 +139,8 @@ impl Publisher {
     }
 }
 
-/// The UID of an object and the reason of an event.
-type SeriesKey = (String, String);
+/// The UID of an object and a whole event. A stored Event's type and note are immutable, so a series cannot update them.
+type SeriesKey = (String, NewEvent);
 
 /// The repetitions of one event.
 struct Series {
@@ -196,7 +195,8 @@ mod tests {
     #[test]
     fn repeated_events_form_a_series_and_memory_is_bounded() {
         let (mut recent, now) = (Recent::default(), Instant::now());
-        let series_key = |number: usize| (number.to_string(), "PodCreated".to_owned());
+        let event = NewEvent { severity: Severity::Normal, reason: "PodCreated".to_owned(), note: String::new() };
+        let series_key = |number: usize| (number.to_string(), event.clone());
         assert_eq!(recent.count(series_key(0), "first", now), None);
         assert_eq!(recent.count(series_key(0), "second", now), Some(("first".to_owned(), 2)));
         assert_eq!(recent.count(series_key(0), "third", now + SERIES_TIME), None);

@@ -16,6 +16,7 @@ mod clients;
 mod crashes;
 mod drill;
 mod dropout;
+mod events;
 mod flux;
 mod gateway;
 mod gitops;
