@@ -1133,7 +1133,7 @@ spec:
                     type: integer
                 type: object
               genesisHash:
-                description: Declares that the chain already exists. The operator then never creates a genesis, so applying this Network to an empty cluster cannot start a new chain with the same ID. Copy the value from `status.genesisHash`. Immutable once it is set.
+                description: Declares that the chain already exists. The operator then never creates a genesis, so applying this Network to an empty cluster cannot start a new chain with the same ID. Copy the value from `status.genesisHash`. Once it is set, it can change only to that value.
                 maxLength: 64
                 pattern: ^[0-9a-f]{64}$
                 type: string
@@ -2244,8 +2244,6 @@ spec:
               rule: has(self.peering) || !has(self.genesis.external) || !self.genesis.external
             - message: validators get no access to a bucket; set spec.backup, from which `kubectl bizra recover` restores, or set restore on a NodePool
               rule: '!has(self.restore)'
-            - message: spec.genesisHash cannot change once it is set; set it back, or delete the Network (its data is kept by default) and create it again
-              rule: '!has(oldSelf.genesisHash) || (has(self.genesisHash) && self.genesisHash == oldSelf.genesisHash)'
             - message: validators would share the backup's cloud identity; set spec.backup.serviceAccountName to a separate account
               rule: '!has(self.backup) || !has(self.backup.serviceAccountName) || self.backup.serviceAccountName != (has(self.serviceAccountName) ? self.serviceAccountName : ''default'')'
           status:
@@ -2752,6 +2750,9 @@ spec:
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
         - message: a jailing cannot be acknowledged in advance; add only IDs that are listed in status.jailings
           rule: '!has(self.spec.acknowledgedJailings) || self.spec.acknowledgedJailings.all(id, (has(oldSelf.spec.acknowledgedJailings) && id in oldSelf.spec.acknowledgedJailings) || (has(self.status) && has(self.status.jailings) && self.status.jailings.exists(jailing, jailing.id == id)))'
+        - fieldPath: .spec.genesisHash
+          message: spec.genesisHash cannot change once it is set, except to status.genesisHash; set it back, or delete the Network (its data is kept by default) and create it again
+          rule: '!has(oldSelf.spec.genesisHash) || (has(self.spec.genesisHash) && (self.spec.genesisHash == oldSelf.spec.genesisHash || (has(self.status) && has(self.status.genesisHash) && self.spec.genesisHash == self.status.genesisHash)))'
     served: true
     storage: true
     subresources:

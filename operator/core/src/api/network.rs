@@ -69,10 +69,6 @@ pub(super) const COLUMNS: &[(&str, &str, &str)] = &[
         "message": "validators get no access to a bucket; set spec.backup, from which `kubectl bizra recover` restores, or set restore on a NodePool"
     },
     {
-        "rule": "!has(oldSelf.genesisHash) || (has(self.genesisHash) && self.genesisHash == oldSelf.genesisHash)",
-        "message": "spec.genesisHash cannot change once it is set; set it back, or delete the Network (its data is kept by default) and create it again"
-    },
-    {
         "rule": "!has(self.backup) || !has(self.backup.serviceAccountName) || self.backup.serviceAccountName != (has(self.serviceAccountName) ? self.serviceAccountName : 'default')",
         "message": "validators would share the backup's cloud identity; set spec.backup.serviceAccountName to a separate account"
     }
@@ -103,8 +99,8 @@ pub struct NetworkSpec {
     pub genesis: GenesisSpec,
 
     /// Declares that the chain already exists. The operator then never creates a genesis, so applying this Network to
-    /// an empty cluster cannot start a new chain with the same ID. Copy the value from `status.genesisHash`. Immutable
-    /// once it is set.
+    /// an empty cluster cannot start a new chain with the same ID. Copy the value from `status.genesisHash`. Once it is
+    /// set, it can change only to that value.
     #[schemars(length(max = 64), regex(pattern = r"^[0-9a-f]{64}$"))]
     pub genesis_hash: Option<String>,
 

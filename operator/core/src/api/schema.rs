@@ -63,7 +63,7 @@ fn definition<K: CustomResourceExt>() -> Result<CustomResourceDefinition, serde_
     // large.
     bound(schema, Origin::Ours);
     label_rules::add(&mut schema["properties"]["spec"]);
-    schema["x-kubernetes-validations"] = name_rules(&kind);
+    schema["x-kubernetes-validations"] = object_rules(&kind);
 
     schema["properties"]["status"]["default"] = json!({"observedGeneration": -1});
     schema["properties"]["status"]["properties"]["observedGeneration"]["default"] = json!(-1);
@@ -90,8 +90,8 @@ fn complete_conditions(conditions: &mut Value) {
     }
 }
 
-/// Validation rules for object names, which become host names and parts of other names.
-fn name_rules(kind: &str) -> Value {
+/// Validation rules that read more than the spec: the status, or the name, which becomes part of host names.
+fn object_rules(kind: &str) -> Value {
     let longest = match kind {
         "Network" => 40,
         // Leaves space for the ordinal.
@@ -126,6 +126,11 @@ fn name_rules(kind: &str) -> Value {
         rules.push(json!({
             "rule": "!has(self.spec.acknowledgedJailings) || self.spec.acknowledgedJailings.all(id, (has(oldSelf.spec.acknowledgedJailings) && id in oldSelf.spec.acknowledgedJailings) || (has(self.status) && has(self.status.jailings) && self.status.jailings.exists(jailing, jailing.id == id)))",
             "message": "a jailing cannot be acknowledged in advance; add only IDs that are listed in status.jailings",
+        }));
+        rules.push(json!({
+            "rule": "!has(oldSelf.spec.genesisHash) || (has(self.spec.genesisHash) && (self.spec.genesisHash == oldSelf.spec.genesisHash || (has(self.status) && has(self.status.genesisHash) && self.spec.genesisHash == self.status.genesisHash)))",
+            "fieldPath": ".spec.genesisHash",
+            "message": "spec.genesisHash cannot change once it is set, except to status.genesisHash; set it back, or delete the Network (its data is kept by default) and create it again",
         }));
     }
     rules

@@ -14,7 +14,7 @@ use k8s_openapi::api::{
 };
 use kube::{
     Api, Resource, ResourceExt,
-    api::{DeleteParams, ListParams, ObjectMeta, PostParams},
+    api::{DeleteParams, ListParams, ObjectMeta, Patch, PatchParams, PostParams},
 };
 use serde_json::json;
 
@@ -146,6 +146,55 @@ async fn deleting_a_mistaken_network_with_its_data_keeps_the_data_of_the_previou
     scenario.create_network("demo", spec).await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
     assert_eq!((scenario.genesis("demo").await, uids().await), (genesis, volumes), "the first chain continues");
+}
+
+async fn set_genesis_hash(scenario: &Scenario, hash: Option<&str>) -> Result<Network, kube::Error> {
+    let patch = Patch::Merge(json!({"spec": {"genesisHash": hash}}));
+    scenario.api().patch("demo", &PatchParams::default(), &patch).await
+}
+
+/// Starts a network, and then declares a wrong genesis hash. Returns the right one.
+async fn mistype_genesis_hash(scenario: &Scenario) -> String {
+    scenario.create_network("demo", json!({"chainId": "demo-1", "deletionPolicy": "Delete"})).await;
+    let ready = scenario.wait_for_condition("demo", condition::READY, "True", None).await;
+
+    set_genesis_hash(scenario, Some(&"ab".repeat(32))).await.unwrap();
+    scenario.wait_for_condition("demo", condition::STALLED, "True", Some("DataFromAnotherChain")).await;
+    ready.status.unwrap().genesis_hash.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mistyped_genesis_hash_can_be_changed_only_to_that_of_the_running_chain() {
+    let scenario = Scenario::new("hash-corrected").await;
+    let _simulation = scenario.simulation();
+    let _operator = scenario.operator();
+    let hash = mistype_genesis_hash(&scenario).await;
+
+    for other in [None, Some(&*"cd".repeat(32))] {
+        let error = set_genesis_hash(&scenario, other).await.unwrap_err().to_string();
+        assert!(error.contains("spec.genesisHash cannot change"), "{error}");
+    }
+
+    set_genesis_hash(&scenario, Some(&hash)).await.unwrap();
+    scenario.wait_for_condition("demo", condition::READY, "True", None).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deleting_a_network_with_a_mistyped_genesis_hash_keeps_its_chain_as_the_status_promises() {
+    let scenario = Scenario::new("hash-mistyped").await;
+    let _simulation = scenario.simulation();
+    let _operator = scenario.operator();
+    let hash = mistype_genesis_hash(&scenario).await;
+
+    scenario.api::<Network>().delete("demo", &DeleteParams::background()).await.unwrap();
+    gone::<Network>(&scenario, "the Network is gone").await;
+    gone::<BizraNode>(&scenario, "the BizraNodes are gone").await;
+    gone::<Pod>(&scenario, "the pods are gone").await;
+    let claims = scenario.api::<PersistentVolumeClaim>().list(&ListParams::default()).await.unwrap();
+    assert_eq!(claims.iter().filter(|claim| claim.metadata.deletion_timestamp.is_none()).count(), 4);
+
+    scenario.create_network("demo", json!({"chainId": "demo-1", "genesisHash": hash})).await;
+    scenario.wait_for_condition("demo", condition::READY, "True", None).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -130,7 +130,9 @@ pub(super) fn chain_of(network: &Network, config_map: &ConfigMap) -> Result<(Gen
     }
     let hash = genesis::hash(file);
     if let Some(declared) = network.spec.genesis_hash.as_ref().filter(|declared| **declared != hash) {
-        return Err(other(format!("its hash is {hash}, but spec.genesisHash is {declared}")));
+        let has_run = network.status.as_ref().is_some_and(|status| status.genesis_hash.as_ref() == Some(&hash));
+        let hint = if has_run { " (if that is mistyped, set it to status.genesisHash)" } else { "" };
+        return Err(other(format!("its hash is {hash}, but spec.genesisHash is {declared}{hint}")));
     }
 
     let wanted = &network.spec.genesis;

@@ -39,8 +39,11 @@ pub(super) fn classify(network: &Network, observed: &Observed) -> RetainedResour
 
     let own_genesis = genesis.and_then(|genesis| ceremony::chain_of(network, genesis).ok());
     let is_own_genesis = own_genesis.is_some();
-    let known = || network.status.as_ref()?.genesis_hash.clone();
-    let hash = own_genesis.map(|(_, hash)| hash).or_else(known);
+    let hash = match genesis {
+        // If the spec does not match this genesis, the status advises deleting the Network and promises to keep the data.
+        Some(_) => own_genesis.map(|(_, hash)| hash),
+        None => network.status.as_ref().and_then(|status| status.genesis_hash.clone()),
+    };
     let is_of_other_genesis =
         |claim: &PersistentVolumeClaim| pinned(claim).is_some_and(|pinned| Some(pinned) != hash.as_deref());
 
