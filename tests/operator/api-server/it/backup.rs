@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 
 use crate::scoped::{CHART, of_kind, rendered_in};
 
-async fn change(scenario: &Scenario, spec: Value) -> Result<Network, kube::Error> {
+pub(crate) async fn change(scenario: &Scenario, spec: Value) -> Result<Network, kube::Error> {
     scenario.api().patch("demo", &PatchParams::default(), &Patch::Merge(json!({"spec": spec}))).await
 }
 

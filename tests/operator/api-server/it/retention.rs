@@ -14,9 +14,11 @@ use k8s_openapi::api::{
 };
 use kube::{
     Api, Resource, ResourceExt,
-    api::{DeleteParams, ListParams, ObjectMeta, Patch, PatchParams, PostParams},
+    api::{DeleteParams, ListParams, ObjectMeta, PostParams},
 };
 use serde_json::json;
+
+use crate::backup::change;
 
 async fn gone<K>(scenario: &Scenario, what: &str)
 where
@@ -148,17 +150,12 @@ async fn deleting_a_mistaken_network_with_its_data_keeps_the_data_of_the_previou
     assert_eq!((scenario.genesis("demo").await, uids().await), (genesis, volumes), "the first chain continues");
 }
 
-async fn set_genesis_hash(scenario: &Scenario, hash: Option<&str>) -> Result<Network, kube::Error> {
-    let patch = Patch::Merge(json!({"spec": {"genesisHash": hash}}));
-    scenario.api().patch("demo", &PatchParams::default(), &patch).await
-}
-
 /// Starts a network, and then declares a wrong genesis hash. Returns the right one.
 async fn mistype_genesis_hash(scenario: &Scenario) -> String {
     scenario.create_network("demo", json!({"chainId": "demo-1", "deletionPolicy": "Delete"})).await;
     let ready = scenario.wait_for_condition("demo", condition::READY, "True", None).await;
 
-    set_genesis_hash(scenario, Some(&"ab".repeat(32))).await.unwrap();
+    change(scenario, json!({"genesisHash": "ab".repeat(32)})).await.unwrap();
     scenario.wait_for_condition("demo", condition::STALLED, "True", Some("DataFromAnotherChain")).await;
     ready.status.unwrap().genesis_hash.unwrap()
 }
@@ -170,12 +167,12 @@ async fn a_mistyped_genesis_hash_can_be_changed_only_to_that_of_the_running_chai
     let _operator = scenario.operator();
     let hash = mistype_genesis_hash(&scenario).await;
 
-    for other in [None, Some(&*"cd".repeat(32))] {
-        let error = set_genesis_hash(&scenario, other).await.unwrap_err().to_string();
+    for other in [None, Some("cd".repeat(32))] {
+        let error = change(&scenario, json!({"genesisHash": other})).await.unwrap_err().to_string();
         assert!(error.contains("spec.genesisHash cannot change"), "{error}");
     }
 
-    set_genesis_hash(&scenario, Some(&hash)).await.unwrap();
+    change(&scenario, json!({"genesisHash": hash})).await.unwrap();
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
 }
 
