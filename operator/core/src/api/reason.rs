@@ -109,6 +109,7 @@ reasons! {
     DatabaseTooNew,
     // A volume or genesis with this name belongs to another chain.
     // Action: Resume that chain, or delete its data if you can afford to lose it. The message describes both.
+    // If `spec.genesisHash` is mistyped, set it to `status.genesisHash`.
     DataFromAnotherChain,
     // Deletion kept data that belongs to another chain.
     // Action: If you do not need the data, run the command in the message.
