@@ -4,7 +4,7 @@
 
 {{- define "bizra-operator.selector" -}}
 app.kubernetes.io/name: bizra-operator
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
 {{- define "bizra-operator.labels" -}}

@@ -15,7 +15,7 @@ apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: {{ printf "%s-verify-%s" (include "bizra-operator.name" $ | trunc 24 | trimSuffix "-") .name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "bizra-operator.labels" $ | nindent 4 }}
 spec:
   schedule: {{ .schedule | default "17 3 * * 0" | quote }}

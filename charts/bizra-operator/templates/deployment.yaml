@@ -1,8 +1,8 @@
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ include "bizra-operator.name" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "bizra-operator.name" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "bizra-operator.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
@@ -18,13 +18,13 @@ spec:
         {{- include "bizra-operator.labels" . | nindent 8 }}
       annotations: {{- include "bizra-operator.overridden" (list $annotations .Values.podAnnotations) | nindent 8 }}
     spec:
-      serviceAccountName: {{ include "bizra-operator.name" . }}
+      serviceAccountName: {{ include "bizra-operator.name" . | quote }}
       automountServiceAccountToken: true
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
       {{- with .Values.priorityClassName }}
-      priorityClassName: {{ . }}
+      priorityClassName: {{ . | quote }}
       {{- end }}
       {{- $pod := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
       {{- if not (include "bizra-operator.idsFromPlatform" .) }}

@@ -3,7 +3,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "bizra-operator.name" . }}-nodes
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "bizra-operator.monitorLabels" . | nindent 4 }}
 spec:
   jobLabel: app.kubernetes.io/name
@@ -34,7 +34,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "bizra-operator.name" . }}-gateways
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "bizra-operator.monitorLabels" . | nindent 4 }}
 spec:
   jobLabel: app.kubernetes.io/name
@@ -58,8 +58,8 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ include "bizra-operator.name" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "bizra-operator.name" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "bizra-operator.monitorLabels" . | nindent 4 }}
 spec:
   {{- $rules := .Files.Get "files/monitoring/rules.yaml" }}
@@ -79,7 +79,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ include "bizra-operator.name" $ }}-dashboard-{{ base $path | trimSuffix ".json" }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels:
     {{- with ($.Values.metrics.dashboards).labels }}
     {{- toYaml . | nindent 4 }}

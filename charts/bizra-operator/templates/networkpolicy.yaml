@@ -2,8 +2,8 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ include "bizra-operator.name" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "bizra-operator.name" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "bizra-operator.labels" . | nindent 4 }}
 spec:
   podSelector:

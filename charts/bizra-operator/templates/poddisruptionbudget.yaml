@@ -5,7 +5,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ include "bizra-operator.name" . }}-replicas
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "bizra-operator.labels" . | nindent 4 }}
 spec:
   maxUnavailable: {{ $budget.maxUnavailable | default 1 }}

@@ -6,31 +6,31 @@
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ $name }}
-  namespace: {{ . }}
+  name: {{ $name | quote }}
+  namespace: {{ . | quote }}
   labels: {{- $labels | nindent 4 }}
 rules: {{- $.Files.Get "files/cluster-rules.yaml" | nindent 2 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ $name }}
-  namespace: {{ . }}
+  name: {{ $name | quote }}
+  namespace: {{ . | quote }}
   labels: {{- $labels | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
-  name: {{ $name }}
+  name: {{ $name | quote }}
 subjects:
   - kind: ServiceAccount
-    name: {{ $name }}
-    namespace: {{ $.Release.Namespace }}
+    name: {{ $name | quote }}
+    namespace: {{ $.Release.Namespace | quote }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}-owners
-  namespace: {{ . }}
+  namespace: {{ . | quote }}
   labels: {{- $labels | nindent 4 }}
 rules: {{- $.Files.Get "files/owner-rules.yaml" | nindent 2 }}
 ---
@@ -38,7 +38,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}-owners
-  namespace: {{ . }}
+  namespace: {{ . | quote }}
   labels: {{- $labels | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -46,8 +46,8 @@ roleRef:
   name: {{ $name }}-owners
 subjects:
   - kind: ServiceAccount
-    name: {{ $name }}
-    namespace: {{ $.Release.Namespace }}
+    name: {{ $name | quote }}
+    namespace: {{ $.Release.Namespace | quote }}
 {{- end }}
 {{- else }}
 {{- $version := "rbac.authorization.k8s.io/v1" }}
@@ -71,30 +71,30 @@ rules: {{- .Files.Get "files/owner-rules.yaml" | nindent 2 }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: {{ $role }}
+  name: {{ $role | quote }}
   labels: {{- $labels | nindent 4 }}
 rules: {{- .Files.Get "files/cluster-rules.yaml" | nindent 2 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
-  name: {{ $role }}
+  name: {{ $role | quote }}
   labels: {{- $labels | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
-  name: {{ $role }}
+  name: {{ $role | quote }}
 subjects:
   - kind: ServiceAccount
-    name: {{ $name }}
-    namespace: {{ .Release.Namespace }}
+    name: {{ $name | quote }}
+    namespace: {{ .Release.Namespace | quote }}
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}-own
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- $labels | nindent 4 }}
 rules: {{- .Files.Get "files/own-rules.yaml" | nindent 2 }}
 ---
@@ -102,7 +102,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}-own
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- $labels | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -110,5 +110,5 @@ roleRef:
   name: {{ $name }}-own
 subjects:
   - kind: ServiceAccount
-    name: {{ $name }}
-    namespace: {{ .Release.Namespace }}
+    name: {{ $name | quote }}
+    namespace: {{ .Release.Namespace | quote }}

@@ -1,8 +1,9 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "bizra-operator.name" . }}-metrics
-  namespace: {{ .Release.Namespace }}
+  {{- /* A release's name can contain dots, but a Service's cannot. */}}
+  name: {{ include "bizra-operator.name" . | replace "." "-" }}-metrics
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "bizra-operator.labels" . | nindent 4 }}
 spec:
   selector: {{- include "bizra-operator.selector" . | nindent 4 }}
@@ -15,8 +16,8 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ include "bizra-operator.name" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "bizra-operator.name" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- with merge (dict) .Values.metrics.serviceMonitor.labels .Values.metrics.labels }}
     {{- toYaml . | nindent 4 }}

@@ -12,6 +12,7 @@ mod argocd_health;
 mod backup;
 mod ceremony;
 mod changes;
+mod chart_names;
 mod clients;
 mod crashes;
 mod drill;
