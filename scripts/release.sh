@@ -40,7 +40,7 @@ kubectl kustomize config/default | sed "s#localhost/bizra:dev#$image#" >"$work/m
     fail "install.yaml refers to another image than IMAGE; restore localhost/bizra:dev in config/"
 
 if [[ ${PARTS:-} != no ]]; then
-    cyclonedx_version=0.5.7
+    cyclonedx_version=0.5.10
     install_cyclonedx() {
         echo "compiling cargo-cyclonedx $cyclonedx_version" >&2
         cargo install --quiet --debug --locked --config profile.dev.debug=false --root "$1" "cargo-cyclonedx@$cyclonedx_version" >&2
