@@ -180,4 +180,8 @@ shard_e2e-regions() { cluster_step e2e-regions make --silent e2e-regions; }
 shard_image() {
     exclusive=cluster step dockerfile make test-dockerfile
     step image-faults tests/with.sh bizra-faults -- tests/image/faults.sh "$bin/../from-source.tar" --kills 60 --cuts 25 --flips 40
+    # Nothing pulls the image, so any digest will do.
+    step release-files make release PROGRAMS="$bin/../from-source-tools" OUT="$bin/../from-source-release" \
+        IMAGE="registry.example.com/bizra@sha256:$(printf %064d 0)"
+    step release-archives scripts/as-root.sh tests/image/release.sh "$bin/../from-source-release"
 }

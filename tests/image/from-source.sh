@@ -2,25 +2,18 @@
 # from-source.sh ARCHIVE TOOLCHAIN: builds the Dockerfile with buildah. It writes the image to ARCHIVE, and the release's
 # tools to the directory `from-source-tools` beside it. Needs root.
 #
-# No registry is needed: debootstrap makes the base image, as it does for debian:bookworm-slim. The builder image adds
-# the Rust directory TOOLCHAIN, this machine's CA certificates, and only packages that rust:bookworm has too.
+# No registry is needed: debian-base.sh makes the base image. The builder image adds the Rust directory TOOLCHAIN, this
+# machine's CA certificates, and only packages that rust:bookworm has too.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . scripts/on-exit.sh
-. scripts/cached.sh
 archive=$1 toolchain=$2
 name=${BIZRA_IMAGE:-localhost/bizra:dev}
 tools=$(dirname "$archive")/from-source-tools
 # If this build fails, no test may pass with the previous image.
 rm -rf "$archive" "$tools"
 
-make_base() {
-    local mirror
-    # shellcheck disable=SC2016 # apt expands it
-    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Codename: bookworm' 'Label: Debian' | sed -n 1p)
-    debootstrap --variant=minbase bookworm "$1" ${mirror:+"$mirror"} >&2
-}
-base=$(echo bookworm minbase | cached debian-base make_base)
+base=$(tests/image/debian-base.sh)
 
 mkdir -p "$(dirname "$archive")"
 work=$(mktemp -d "$archive.XXXXXX")
@@ -50,6 +43,8 @@ DOCKERFILE
 
 build+=(--build-arg BASE_IMAGE=localhost/base --build-arg BUILDER_IMAGE=localhost/builder)
 "${build[@]}" --target tools --output "type=local,dest=$tools" .
+# buildah makes the directory private to root, but `make release` runs as the user.
+chmod 755 "$tools"
 "$tools/bizra-node" --version
 "$tools/kubectl-bizra" --version
 
