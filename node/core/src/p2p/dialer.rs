@@ -28,6 +28,7 @@ use super::hello::Hello;
 use super::peer::Peer;
 use super::queue::Lane;
 use super::remote::Rejection;
+use super::routing::is_status;
 use super::throttle::Throttle;
 use super::{LocalIdentity, NetworkEvent, NetworkHandle};
 use crate::identity::connection::{EXPORTER_LABEL, Exporter, Proof, Role, Statement};
@@ -274,6 +275,9 @@ impl Dialer {
         // from the next stream.
         let (_open, closed) = watch::channel(());
         let Open { mut client, hello } = open;
+
+        // The heights that waited through an outage would tell the peer that it has missed nothing.
+        self.peer.lane(self.lane).outgoing.keep_newest(is_status);
 
         let peer = Arc::clone(&self.peer);
         let handle = self.handle.clone();

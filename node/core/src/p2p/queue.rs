@@ -135,6 +135,17 @@ impl Queue {
         dropped
     }
 
+    /// Drops all frames of one kind, except the newest.
+    pub(super) fn keep_newest(&self, is_of_kind: impl Fn(&Bytes) -> bool) {
+        let mut waiting = self.waiting.lock();
+        let Some(newest) = waiting.frames.iter().rposition(&is_of_kind) else { return };
+
+        let mut later = waiting.frames.split_off(newest);
+        waiting.frames.retain(|frame| !is_of_kind(frame));
+        waiting.frames.append(&mut later);
+        waiting.bytes = waiting.frames.iter().map(cost).sum();
+    }
+
     /// Waits for the next frame. This method is cancel safe.
     pub(super) async fn next(&self) -> Bytes {
         loop {
@@ -176,6 +187,18 @@ mod tests {
         for number in 5..20 {
             assert_eq!(queue.next().await, mebibyte(number));
         }
+        assert_eq!(queue.waiting.lock().bytes, 0);
+    }
+
+    #[test]
+    fn dropping_the_older_frames_of_a_kind_frees_their_space() {
+        let queue = Queue::new(Lane::Consensus);
+        for frame in ["status 1", "vote 1", "status 2", "vote 2"] {
+            queue.push(Bytes::from(frame));
+        }
+
+        queue.keep_newest(|frame| frame.starts_with(b"status"));
+        assert_eq!(std::iter::from_fn(|| queue.pop()).collect::<Vec<_>>(), ["vote 1", "status 2", "vote 2"]);
         assert_eq!(queue.waiting.lock().bytes, 0);
     }
 

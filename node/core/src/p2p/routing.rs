@@ -1,9 +1,18 @@
-//! Chooses the lane for each message of the peer protocol.
+//! Chooses the lane for each message of the peer protocol, and recognizes the messages that become outdated in a queue.
 
 use bizra_driver::Destination;
 use bizra_driver::wire::PeerMessage;
+use bytes::Bytes;
 
 use super::{PeerId, Senders};
+
+/// The length of an encoded [`PeerMessage::Status`]: the version, the tag and the height.
+const STATUS_BYTES: usize = 1 + 1 + 8;
+
+/// True if the frame reports this node's height. Frames of other lengths are not decoded.
+pub(super) fn is_status(frame: &Bytes) -> bool {
+    frame.len() == STATUS_BYTES && matches!(PeerMessage::decode(frame.clone()), Ok(PeerMessage::Status(_)))
+}
 
 impl Senders {
     /// Queues a message in the lane for its kind.

@@ -108,7 +108,7 @@ impl Devnet {
         wait_for_count("the height under load", height, || {
             let arguments = ["--count", "400", "--rate", "150", "--accounts", "50", "--require-all"];
             let output = self.load(nodes, &arguments).output().unwrap();
-            assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+            assert!(output.status.success(), "{output:?}");
             self.height(0)
         })
     }

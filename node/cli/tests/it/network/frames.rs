@@ -15,7 +15,7 @@ use bizra_proto::v1::admin_client::AdminClient;
 use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_proto::v1::{GetChainRequest, GetStatusRequest, NodeStatus, ProveKeyRequest, SigningState, SyncState};
 use bizra_simplex::Block;
-use bizra_simplex::types::{Digest, Signature};
+use bizra_simplex::types::{Digest, Height, Signature};
 use bizra_transaction::{Address, KeyProof};
 use bytes::Bytes;
 use tokio::sync::mpsc;
@@ -90,6 +90,25 @@ async fn both_ends_learn_each_others_key_before_any_frame() {
     assert_eq!(beta.next_frame().await, b"vote".as_slice());
     let peers = alpha.network.handle().peers();
     assert_eq!((peers[0].name.as_str(), peers[0].public_key), ("beta", Some(beta.key.public_key())));
+}
+
+/// The first heights of an outage are those at which the peer stopped. They would confirm that it is current.
+#[tokio::test]
+async fn a_peer_that_returns_receives_every_vote_but_only_the_newest_height() {
+    let world = World::new();
+    let (alpha_address, beta_address) = (free_address(), free_address());
+    let alpha = Node::start(&world, "alpha", alpha_address, &[("beta", beta_address)]).await;
+    let peers = alpha.network.handle().senders();
+    let vote = |height: u64| Bytes::from(format!("vote at {height}"));
+    for height in 1..=3 {
+        peers.send_message(Destination::All, &PeerMessage::Status(Height(height)));
+        peers.broadcast(vote(height));
+    }
+
+    let mut beta = Node::start(&world, "beta", beta_address, &[("alpha", alpha_address)]).await;
+    for expected in [vote(1), vote(2), PeerMessage::Status(Height(3)).encode(), vote(3)] {
+        assert_eq!(beta.next_frame().await, expected);
+    }
 }
 
 #[tokio::test]
