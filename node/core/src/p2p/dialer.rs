@@ -276,7 +276,7 @@ impl Dialer {
         let (_open, closed) = watch::channel(());
         let Open { mut client, hello } = open;
 
-        // The heights that waited through an outage would tell the peer that it has missed nothing.
+        // From the height reports queued during an outage, the peer would conclude that it has missed nothing.
         self.peer.lane(self.lane).outgoing.keep_newest(is_status);
 
         let peer = Arc::clone(&self.peer);
