@@ -1,9 +1,9 @@
 //! Tests the chart with valid names that YAML reads as numbers or Booleans, or that only some kinds of object allow.
 
-use bizra_test_kubernetes::{cluster::cluster, scenario::Scenario};
+use bizra_test_kubernetes::scenario::Scenario;
 use serde_json::Value;
 
-use crate::scoped::{CHART, helm};
+use crate::scoped::{CHART, helm, objects_from, run_helm};
 
 /// Renders every optional object, with `name` as the release, the namespaces and the other names among the values.
 fn rendered_with(name: &str, is_scoped: bool) -> Vec<Value> {
@@ -18,11 +18,7 @@ fn rendered_with(name: &str, is_scoped: bool) -> Vec<Value> {
     if is_scoped {
         command.arg(format!("--set-string=watchNamespaces={{{name}}}"));
     }
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-
-    let text = String::from_utf8(output.stdout).unwrap();
-    text.split("\n---").map(|document| serde_yaml_ng::from_str(document).unwrap()).collect()
+    objects_from(&mut command)
 }
 
 #[test]
@@ -45,14 +41,7 @@ fn names_that_look_like_numbers_or_booleans_stay_strings() {
 async fn a_release_with_a_dot_in_its_name_installs_in_a_numeric_namespace() {
     // Starts the API server.
     let _scenario = Scenario::new("chart-names").await;
-    let run = |arguments: &[&str]| {
-        let kubeconfig = cluster().folder().join("kubeconfig");
-        let output = helm().args(arguments).arg("--namespace=007").env("KUBECONFIG", kubeconfig).output().unwrap();
-        assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-    };
-
-    tokio::task::block_in_place(|| {
-        run(&["install", "ledger.eu", CHART, "--create-namespace", "--set-string=watchNamespaces={007}"]);
-        run(&["uninstall", "ledger.eu"]);
-    });
+    let watched = "--set-string=watchNamespaces={007}";
+    run_helm(&["install", "ledger.eu", CHART, "--namespace=007", "--create-namespace", watched]).await;
+    run_helm(&["uninstall", "ledger.eu", "--namespace=007"]).await;
 }

@@ -32,6 +32,20 @@ pub(crate) fn helm() -> Command {
     helm
 }
 
+/// Runs a command that must succeed, and returns its output.
+fn output_of(command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Runs Helm against the test cluster, and returns its output.
+pub(crate) async fn run_helm(arguments: &[&str]) -> String {
+    let mut command = helm();
+    command.args(arguments).env("KUBECONFIG", cluster().folder().join("kubeconfig"));
+    tokio::task::spawn_blocking(move || output_of(&mut command)).await.unwrap()
+}
+
 /// Returns the objects that the chart renders with these values.
 fn template(values: &[&str]) -> Vec<Value> {
     rendered(CHART.as_ref(), values)
@@ -43,15 +57,18 @@ fn rendered(chart: &Path, values: &[&str]) -> Vec<Value> {
 
 /// Returns the objects of a release named `bizra-operator` in this namespace.
 pub(crate) fn rendered_in(namespace: &str, chart: &Path, values: &[&str]) -> Vec<Value> {
-    let output = helm()
-        .args(["template", "bizra-operator"])
-        .arg(chart)
-        .args(["--namespace", namespace])
-        .args(values.iter().flat_map(|value| ["--set", value]))
-        .output()
-        .unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let text = String::from_utf8(output.stdout).unwrap();
+    objects_from(
+        helm()
+            .args(["template", "bizra-operator"])
+            .arg(chart)
+            .args(["--namespace", namespace])
+            .args(values.iter().flat_map(|value| ["--set", value])),
+    )
+}
+
+/// Runs `helm template`, and returns the objects that it prints.
+pub(crate) fn objects_from(template: &mut Command) -> Vec<Value> {
+    let text = output_of(template);
     let documents = text.split("\n---").map(|document| serde_yaml_ng::from_str::<Value>(document).unwrap());
     documents.filter(|document| !document.is_null()).collect()
 }
@@ -282,29 +299,19 @@ fn release_artifacts_name_the_image_and_need_no_editing() {
 async fn the_chart_installs_under_any_name_alongside_other_releases() {
     // The CRDs already exist and belong to no release.
     let _scenario = Scenario::new("releases").await;
-    let helm = |arguments: &'static [&'static str]| {
-        let run = move || {
-            let output =
-                helm().args(arguments).env("KUBECONFIG", cluster().folder().join("kubeconfig")).output().unwrap();
-            assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-            String::from_utf8(output.stdout).unwrap()
-        };
-        async move { tokio::task::spawn_blocking(run).await.unwrap() }
-    };
-    let notes = helm(&["install", "one", CHART, "--namespace", "releases"]).await;
+    let notes = run_helm(&["install", "one", CHART, "--namespace", "releases"]).await;
     assert!(notes.contains("were there before this release"), "{notes}");
     // Install the same name in another namespace, and another name in the same namespace.
-    helm(&["install", "one", CHART, "--namespace", "releases-two", "--create-namespace"]).await;
+    run_helm(&["install", "one", CHART, "--namespace", "releases-two", "--create-namespace"]).await;
     let values = "--set=watchNamespaces={releases},metrics.mode=Disabled,metrics.labels.release=kps";
     // Values that are reused from ea1cc75 have no dashboards.
     let more = format!("--set=metrics.dashboards=null,image.tag=v3,image.digest=sha256:{}", "0".repeat(64));
-    let notes = helm(Vec::leak(vec!["install", "two", CHART, "--namespace", "releases", values, more.leak()])).await;
+    let notes = run_helm(&["install", "two", CHART, "--namespace", "releases", values, &more]).await;
     assert!(notes.contains("image.tag has no effect"), "{notes}");
     assert!(notes.contains("values under metrics have no effect"), "{notes}");
-    helm(&["upgrade", "one", CHART, "--namespace", "releases-two"]).await;
+    run_helm(&["upgrade", "one", CHART, "--namespace", "releases-two"]).await;
     for (release, namespace) in [("one", "releases-two"), ("two", "releases"), ("one", "releases")] {
-        let arguments: Vec<&'static str> = vec!["uninstall", release, "--namespace", namespace];
-        helm(Vec::leak(arguments)).await;
+        run_helm(&["uninstall", release, "--namespace", namespace]).await;
     }
 }
 
