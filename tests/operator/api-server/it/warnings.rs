@@ -14,10 +14,14 @@ use crate::{
     validation::filled_in,
 };
 
+fn policy_name() -> String {
+    format!("bizra-operator.{OPERATOR_NAMESPACE}.warnings")
+}
+
 /// Returns the chart's objects for warnings.
 fn warning_objects(values: &[&str]) -> Vec<Value> {
     let mut objects = rendered_in(OPERATOR_NAMESPACE, CHART.as_ref(), values);
-    objects.retain(|object| object["metadata"]["name"] == format!("bizra-operator.{OPERATOR_NAMESPACE}.warnings"));
+    objects.retain(|object| object["metadata"]["name"] == policy_name());
     objects
 }
 
@@ -34,7 +38,12 @@ fn apply(scenario: &Scenario, object: &Value, dry_run: &str) -> Vec<String> {
 
     let errors = String::from_utf8(output.stderr).unwrap();
     assert!(output.status.success(), "{object}: {errors}");
-    errors.lines().map(str::to_owned).collect()
+    errors.lines().filter(|line| !is_from_another_release(line)).map(str::to_owned).collect()
+}
+
+/// Other tests install releases whose policies warn about every namespace.
+fn is_from_another_release(warning: &str) -> bool {
+    warning.contains(".warnings' with binding") && !warning.contains(&format!("'{}'", policy_name()))
 }
 
 fn network(spec: &Value) -> Value {
