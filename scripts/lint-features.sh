@@ -20,4 +20,13 @@ compare --workspace --features bizra-projections/all-stores
 for package in $(cargo tree --locked --depth 0 --edges normal | cut -d ' ' -f 1); do
     compare --package "$package"
 done
+
+# `make test` builds the workspace and then selects the node's package, so our own crates must not differ either.
+own_features() { cargo tree --locked --prefix none --format '{p} {f}' "$@" | sed -n '/^bizra-/ { s/ (\*)$//; p }' | sort -u; }
+rebuilt=$(comm -13 <(own_features --workspace) <(own_features --package bizra-node))
+if [[ -n $rebuilt ]]; then
+    echo "cargo test --package bizra-node compiles these crates again; enable their default features in its dev-dependencies:" >&2
+    echo "$rebuilt" >&2
+    status=1
+fi
 exit "$status"
