@@ -3,9 +3,11 @@
 # the workspace's binaries do. .config/hakari.toml has the remedy.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-features() {
-    cargo tree --locked --prefix none --format '{p} {f}' "$@" | sed '/^bizra-/d; s/ (\*)$//' | sort -u
+all_features() {
+    cargo tree --locked --prefix none --format '{p} {f}' "$@" | sed 's/ (\*)$//' | sort -u
 }
+features() { all_features "$@" | sed '/^bizra-/d'; }
+own_features() { all_features "$@" | sed -n '/^bizra-/p'; }
 binaries=$(features --workspace --edges no-dev)
 status=0
 compare() {
@@ -22,7 +24,6 @@ for package in $(cargo tree --locked --depth 0 --edges normal | cut -d ' ' -f 1)
 done
 
 # `make test` builds the workspace and then selects the node's package, so our own crates must not differ either.
-own_features() { cargo tree --locked --prefix none --format '{p} {f}' "$@" | sed -n '/^bizra-/ { s/ (\*)$//; p }' | sort -u; }
 rebuilt=$(comm -13 <(own_features --workspace) <(own_features --package bizra-node))
 if [[ -n $rebuilt ]]; then
     echo "cargo test --package bizra-node compiles these crates again; enable their default features in its dev-dependencies:" >&2
