@@ -99,7 +99,7 @@ impl<'a> AnyAction<'a> {
                 amount: u64::from_be_bytes(take(rest)?),
                 memo: read_memo(rest)?,
             }
-        } else if protocol.rules().has_ballots
+        } else if protocol.rules().has_ballots()
             && let Some(ballot) = Ballot::read(kind, rest)?
         {
             Self::Ballot(ballot)

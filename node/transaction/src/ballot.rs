@@ -93,7 +93,7 @@ pub(crate) fn read_with_capacity(
     if !includes_capacity {
         return Ok(None);
     }
-    require(protocol.rules().has_capacity, "a vote on the capacity must wait for an epoch of protocol version 6")?;
+    require(protocol.rules().has_capacity(), "a vote on the capacity must wait for an epoch of protocol version 6")?;
 
     let mut policy: [u8; Policy::ENCODED_BYTES] = take(rest)?;
     policy[0] &= !HAS_CAPACITY;

@@ -230,7 +230,7 @@ impl<'a> AnyTransaction<'a> {
     /// Like [`Self::decode_for`], with an error that names the broken rule and the action.
     pub fn decode_detailed(bytes: &'a [u8], protocol: Protocol) -> Result<Self, InvalidTransaction> {
         let is_format_2 = bytes.first() == Some(&format2::VERSION)
-            && (protocol.rules().has_format_2 || planted(Bug::Format2BeforeEpoch));
+            && (protocol.rules().has_format_2() || planted(Bug::Format2BeforeEpoch));
         let bytes_max = if is_format_2 { FORMAT_2_MAX_BYTES } else { TRANSACTION_MAX_BYTES };
         if bytes.len() > bytes_max {
             return Err(DecodeError::TooLarge(bytes.len()).into());

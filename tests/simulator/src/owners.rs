@@ -80,7 +80,7 @@ impl World {
 
     /// True if the node's current epoch has ballots. Otherwise, a real node would not admit them.
     pub(crate) fn takes_ballots(&self, node: usize) -> bool {
-        self.nodes[node].driver.as_ref().is_some_and(|driver| driver.core().config().protocol.rules().has_ballots)
+        self.nodes[node].driver.as_ref().is_some_and(|driver| driver.core().config().protocol.rules().has_ballots())
     }
 
     /// Stores conflicting votes that an owner may report.

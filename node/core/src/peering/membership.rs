@@ -60,7 +60,7 @@ impl Membership {
     /// True if accounts can set their keys in the current or the next epoch.
     pub(super) fn has_account_keys(&self) -> bool {
         let protocol = self.voting.last().and_then(|set| Protocol::known(Version(set.version)));
-        protocol.is_none_or(|protocol| protocol.rules().has_format_2)
+        protocol.is_none_or(|protocol| protocol.rules().has_format_2())
     }
 
     /// A key's power in the current epoch.

@@ -155,7 +155,8 @@ pub fn report(configuration: &Configuration) -> Result<Report, RecoveryError> {
         block: encode_block(&survey.best),
         certificate: encode_certificate(&survey.certificate),
         state_commitment: hex(survey.ledger.state_commitment()),
-        needs_nonce: Protocol::known(Version(survey.set.version)).is_some_and(|known| known.rules().has_restart_nonce),
+        needs_nonce: Protocol::known(Version(survey.set.version))
+            .is_some_and(|known| known.rules().has_restart_nonce()),
         is_copy: is_other_volume || has_signed_elsewhere,
         latest_vote: record.as_ref().map(|record| reported(record.latest())),
         latest_finalize: record

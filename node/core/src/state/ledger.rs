@@ -23,12 +23,13 @@ use bizra_transaction::{ChainId, TransactionId};
 use super::accounts::{self, Unwritten};
 use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, summary_key};
 use super::history::{Change, Value, encode_log, log_key};
+use super::legacy::failures;
 use super::metrics::LedgerMetrics;
 use super::record::{STATE_KEY, State, TransactionRecord, superseded_key, totals_key};
 use super::restart::LedgerRestart;
 use super::sealing::{BlockChanges, Sealer};
 use super::state_entries::StateEntries;
-use super::{failures, genesis, sealing};
+use super::{genesis, sealing};
 use crate::storage::{Database, Family, Slice, StorageError, Writes};
 
 /// The ledger could not be opened.
@@ -115,7 +116,7 @@ impl bizra_ledger::State for BlockState<'_> {
     }
 
     fn are_known(&mut self, ids: &[TransactionId], height: u64, rules: Rules) -> Result<Vec<bool>, StorageError> {
-        if !rules.charges_failures || self.old_failures {
+        if rules.legacy.failures_are_free || self.old_failures {
             self.receipts = self.database.get_many(Family::Transactions, ids.iter().map(|id| id.0.as_slice()))?;
         }
 

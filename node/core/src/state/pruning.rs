@@ -6,7 +6,7 @@
 use bizra_ledger::RECEIPT_BLOCKS;
 
 use super::checkpoint::{checkpoint_key, summary_key};
-use super::failures;
+use super::legacy::failures;
 use super::record::{SUPERSEDED, corrupt, numbered, totals_key};
 use crate::storage::{Database, Family, StorageError, Writes};
 

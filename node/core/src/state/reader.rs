@@ -10,8 +10,8 @@ use bizra_simplex::Checkpoint;
 use bizra_transaction::{Address, AssetId, KeyList, TransactionId};
 
 use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, summary_key};
-use super::failures;
 use super::history;
+use super::legacy::failures;
 use super::pruning::oldest_retained;
 use super::record::{STATE_KEY, State, TransactionRecord, corrupt};
 use super::state_entries::StateEntries;

@@ -9,8 +9,8 @@ use bizra_simplex::types::Digest;
 use bizra_transaction::Address;
 
 use super::checkpoint::{checkpoint_key, decode_checkpoint, encode_checkpoint, summary_key};
-use super::failures;
 use super::history::{Value, decode_history, read_log, split_history_key};
+use super::legacy::failures;
 use super::pruning::OLDEST_KEY;
 use super::reader::LedgerReader;
 use super::record::{LATTICE_KEY, STATE_KEY, SUPERSEDED, State, TransactionRecord, corrupt};

@@ -20,8 +20,8 @@ use bizra_simplex::types::Digest;
 use bizra_transaction::TransactionId;
 
 use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, summary_key};
-use super::failures::{self, StoredReceipt};
 use super::history::{decode_history, decode_log, log_key, split_history_key};
+use super::legacy::failures::{self, StoredReceipt};
 use super::pruning::OLDEST_KEY;
 use super::record::{
     LATTICE_KEY, STATE_KEY, SUPERSEDED, State, TransactionRecord, corrupt, superseded_key, totals_key,

@@ -263,7 +263,7 @@ impl TrustedEpoch {
 
     /// Returns the epoch's era as the ledger counts it (E6, E9), which is the unit of the unbonding period.
     pub fn era(&self, restarts: &Restarts) -> u64 {
-        if !self.protocol.rules().has_early_cutoffs {
+        if !self.protocol.rules().has_early_cutoffs() {
             return self.epoch.0;
         }
         let Some(epoch_blocks) = self.rules.epoch_blocks else { return self.epoch.0 };

@@ -17,7 +17,7 @@ pub(crate) fn acceptable_from(time: u64, parent_time: u64, protocol: Protocol) -
     if time <= parent_time || planted(Bug::TimeUnbounded) {
         return 0;
     }
-    time.saturating_sub(protocol.rules().time_ahead_max_milliseconds)
+    time.saturating_sub(protocol.rules().time_ahead_max_milliseconds())
 }
 
 /// A proposal with the time of this node's own clock.

@@ -55,7 +55,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// V7: returns the equivocations that a block on these ancestors should report, in ascending order.
     pub(crate) fn reportable(&self, ancestors: &[Block]) -> Result<Vec<ConflictingVotes>, DiskError> {
         let mut chosen = Vec::new();
-        if self.core.config().protocol.rules().equivocations_max == 0 {
+        if self.core.config().protocol.rules().equivocations_max() == 0 {
             return Ok(chosen);
         }
 

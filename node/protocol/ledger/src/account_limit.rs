@@ -1,7 +1,7 @@
 //! The limit on the number of accounts (D7). Used accounts are permanent, and every node must snapshot all of them in
 //! each epoch. Without a limit, account holders could grow the state until no validator can end an epoch.
 //!
-//! From protocol version 6, a full ledger still takes the entries that protect funds (A8). Account holders can exhaust
+//! A full ledger still takes the entries that protect funds (A8). Account holders can exhaust
 //! any reserve that is open to them. The reserves are therefore counted separately, and replacing a key needs none.
 
 use bizra_proto::capacity::Capacity;
@@ -84,7 +84,7 @@ impl Growth {
         }
 
         let is_for_owner = self.is_for_owner(registry, rules);
-        if !rules.has_capacity {
+        if rules.legacy.lacks_capacity {
             let fits = is_for_owner && self.count_after - limit <= Reserve::Owners.units(limit);
             return if fits { Ok(None) } else { Err(Failure::AccountLimitReached.into()) };
         }
@@ -109,7 +109,7 @@ impl Growth {
     fn is_for_owner(self, registry: &Registry, rules: Rules) -> bool {
         match self.purpose {
             Purpose::Ordinary => false,
-            Purpose::Freeze => rules.has_capacity && registry.is_privileged(self.sender),
+            Purpose::Freeze => registry.is_privileged(self.sender) && !rules.legacy.lacks_capacity,
             Purpose::Account(account) | Purpose::Rotation(account) | Purpose::Keys(account) => {
                 registry.is_privileged(self.sender) || registry.is_privileged(account)
             }

@@ -2,7 +2,7 @@
 //! computes the next validator set. The node, the simulator and block replay share this code; each supplies its own
 //! [`State`].
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bizra_simplex::types::{Digest, Epoch, Height};
@@ -19,7 +19,7 @@ use crate::stored::StorageError;
 use crate::validator::{
     Entries, OperationContext, ProofChecks, RECENT_BLOCKS, Registry, Report, SideEffects, StakeTotals,
 };
-use crate::{account_limit, atomic};
+use crate::{account_limit, atomic, legacy};
 
 /// The storage that execution reads and changes, apart from the registry and the totals.
 pub trait State {
@@ -153,9 +153,12 @@ pub fn execute<S: State>(
     let mut accounts = BlockAccounts::with_capacity(2 * transactions.len());
     let steps = plan(transactions, &mut accounts, state.entries())?;
     let ids: Vec<TransactionId> = transactions.iter().map(|transaction| TransactionId::of(transaction.bytes)).collect();
-    let known = state.are_known(&ids, height, rules)?;
+    let mut known = state.are_known(&ids, height, rules)?;
+    if rules.legacy.failures_are_free {
+        legacy::transactions::mark_copies(&ids, &mut known);
+    }
     state.load(&mut accounts)?;
-    let accounts_before = rules.limits_accounts.then(|| account_limit::read_count(state)).transpose()?;
+    let accounts_before = if rules.legacy.lacks_account_limit { None } else { Some(account_limit::read_count(state)?) };
 
     let recent_block = |wanted: u64| environment.recent_block(height, wanted);
     let mut context = ExecutionContext {
@@ -181,7 +184,7 @@ pub fn execute<S: State>(
     let mut executed = Executed {
         accounts,
         account_count: None,
-        charges_failures: rules.charges_failures,
+        charges_failures: !rules.legacy.failures_are_free,
         skipped_views,
         receipts: Vec::with_capacity(steps.len()),
         skipped: Vec::new(),
@@ -239,17 +242,12 @@ impl Executed {
         context: &mut ExecutionContext<'_, E>,
     ) -> Result<(), StorageError> {
         let height = context.turn.height;
-        // Under rules where a failure consumes no nonce, only this set detects duplicates within the block.
-        let mut seen = HashSet::new();
+        let apply = if context.turn.rules.legacy.failures_are_free { legacy::transactions::apply } else { apply };
 
         for (position, ((step, id), is_known)) in steps.iter().zip(ids).zip(known).enumerate() {
             let totals_before = *context.money;
-            let is_duplicate = is_known || (!self.charges_failures && !seen.insert(id));
-            let verdict = if is_duplicate {
-                // Report the reason that applies without the receipt lookup, which other nodes may have had no cause
-                // to do.
-                let is_used = self.charges_failures && step.is_used(&self.accounts);
-                Verdict::Skipped(if is_used { Skip::Used } else { Skip::Known })
+            let verdict = if is_known {
+                Verdict::Skipped(legacy::transactions::skip_known(step, &self.accounts, context))
             } else {
                 apply(step, height, &mut self.accounts, context)?
             };

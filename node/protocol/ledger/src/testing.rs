@@ -62,7 +62,7 @@ impl State for Stored {
     }
 
     fn are_known(&mut self, ids: &[TransactionId], _: u64, rules: Rules) -> Result<Vec<bool>, StorageError> {
-        Ok(ids.iter().map(|id| !rules.charges_failures && self.receipts.contains_key(id)).collect())
+        Ok(ids.iter().map(|id| rules.legacy.failures_are_free && self.receipts.contains_key(id)).collect())
     }
 }
 

@@ -119,7 +119,7 @@ impl Block {
     /// E1, E9: returns true if the block's checkpoint can be the epoch's cut-off. Only execution shows whether an earlier
     /// checkpoint than `cutoff_max` is.
     pub fn may_end_epoch(&self, cutoff_max: Height, protocol: Protocol) -> bool {
-        self.checkpoint.height >= cutoff_max || protocol.rules().has_early_cutoffs
+        self.checkpoint.height >= cutoff_max || protocol.rules().has_early_cutoffs()
     }
 
     /// H1, D3: the block may order its batches, their number is within the limit, and none is listed twice.
@@ -138,7 +138,7 @@ impl Block {
         let oldest = self.epoch.0.saturating_sub(EQUIVOCATION_EPOCHS);
         let reportable = oldest..=self.epoch.0;
 
-        self.equivocations.len() <= protocol.rules().equivocations_max
+        self.equivocations.len() <= protocol.rules().equivocations_max()
             && self.equivocations.is_sorted_by(|left, right| left.of() < right.of())
             && self
                 .equivocations

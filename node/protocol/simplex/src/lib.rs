@@ -35,7 +35,7 @@
 //! | D2, D3 | Batches of a block | [`Effect::Check`], [`Verdict`] |
 //! | H1, H4 | Headers | [`Block`], [`Checkpoint`] |
 //! | E1, E2, E6 | The end of an epoch | [`Boundary`], [`Config`], [`Anchor`], [`schedule`] |
-//! | P1 to P4 | Protocol versions | [`Protocol`], [`Rules`] |
+//! | P1 to P4 | Protocol versions | [`Protocol`], [`Rules`], [`Legacy`] |
 //!
 //! Everything that a peer can send is bounded (R4) by [`FUTURE_VIEWS_MAX`], [`PENDING_MAX`], [`TREE_BLOCKS_MAX`],
 //! [`WALK_BLOCKS_MAX`], [`block::BATCHES_PER_BLOCK_MAX`], [`EQUIVOCATIONS_MAX`] and [`VALIDATORS_MAX`].
@@ -43,6 +43,7 @@
 pub mod block;
 mod certificate;
 mod event;
+mod legacy;
 mod pacing;
 pub mod planted;
 mod proposal;
@@ -62,6 +63,7 @@ mod vote;
 pub use block::{Block, Boundary, Checkpoint};
 pub use certificate::Certificate;
 pub use event::{Effect, Event, Message, Record, Token, Verdict, Want};
+pub use legacy::Legacy;
 pub use pacing::Timing;
 pub use proposal::Proposal;
 pub use reputation::{Reputation, Turns};

@@ -311,7 +311,7 @@ impl State {
         }
 
         // V7: keep only as many reports as the epoch's version allows.
-        block.equivocations.truncate(self.config.protocol.rules().equivocations_max);
+        block.equivocations.truncate(self.config.protocol.rules().equivocations_max());
         if !block.may_order() {
             block.batches.clear();
         }

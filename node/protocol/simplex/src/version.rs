@@ -1,5 +1,6 @@
-//! Protocol versions, and the single table of differences between them.
+//! Protocol versions and their rules.
 
+use crate::legacy::{self, Legacy};
 use crate::{Thresholds, VALIDATORS_MIN};
 
 /// A version number as it appears in headers. This build may not support it.
@@ -32,65 +33,66 @@ pub enum Protocol {
     V7 = 7,
 }
 
-/// The rules that differ between versions.
+/// The rules of one version: those of the specification, with that version's departures.
+///
+/// The ledger and consensus read [`Self::legacy`]. All other code asks for a capability, and compares no version numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-// Each flag is an independent rule.
-#[allow(clippy::struct_excessive_bools)]
 pub struct Rules {
-    /// The maximum number of equivocation reports in a block.
-    pub equivocations_max: usize,
-    /// A transaction with the account's next nonce uses that nonce and pays its fee even if it fails. Any other
-    /// transaction has no effect (D1).
-    pub charges_failures: bool,
-    /// The validator sets of the current epoch and of the epochs that it may report stay in the state, however long the
-    /// epoch lasts (E1).
-    pub keeps_running_set: bool,
-    /// Released stake is paid out only after the voting power that it backs is gone (E4).
-    pub binds_voting_stake: bool,
-    /// The unbonding period never falls below its genesis value, on which light clients rely (E5).
-    pub keeps_unbonding: bool,
-    /// An account's last base unit can leave it only as a fee, because an account stays in the state permanently and
-    /// must not be free.
-    pub charges_emptying: bool,
-    /// A registration that was never active can be displaced by one with more stake.
-    pub idle_gives_way: bool,
-    /// Members' owners can vote on the chain's policy and on power limits (E7).
-    pub has_ballots: bool,
-    /// Under admission by stake, a new member is on probation until it leads a finalized block (E8).
-    pub has_probation: bool,
-    /// A cut-off processes removals, then key rotations, then power changes, then new members (E3).
-    pub repairs_first: bool,
-    /// Members keep their power when the price of power changes.
-    pub keeps_price: bool,
-    /// A key proof may sign the genesis hash instead of a recent block, and then does not expire (E3).
-    pub accepts_genesis_proofs: bool,
-    /// Members' and approved owners have their own share of a block's proof checks, and a transaction that exceeds its
-    /// share is skipped instead of failing.
-    pub shares_proof_checks: bool,
-    /// Transactions from addresses of small order, for which anybody can sign, are skipped.
-    pub skips_small_order: bool,
-    /// How far a block's time may be ahead of the clock of a validator that votes for it (H4).
-    pub time_ahead_max_milliseconds: u64,
-    /// Each draft of a restart document has a random nonce (E6).
-    pub has_restart_nonce: bool,
-    /// The state counts its accounts, and a transfer that would create one beyond the limit fails (D7).
-    pub limits_accounts: bool,
-    /// Transactions may use format 2, and with it assets and account keys (A1).
-    pub has_format_2: bool,
-    /// A policy vote may include a capacity, and a full ledger has room for key changes and freezes (A6 to A8).
-    pub has_capacity: bool,
-    /// A pending validator change ends the epoch at the next checkpoint, so epoch numbers no longer count eras (E9).
-    pub has_early_cutoffs: bool,
-    /// A set that tolerates no fault measures its changes against the new total power alone, so that three equal
-    /// validators can admit a fourth (E3).
-    pub small_sets_grow: bool,
+    /// How the version departs from the specification. A reader of today's rules can skip every branch that names it.
+    pub legacy: Legacy,
 }
 
 impl Rules {
+    /// The rules of the specification, without any departure.
+    pub const CURRENT: Self = Self::of(Protocol::LATEST.version());
+
+    /// Returns the rules of a version that a node reports. A version that this build lacks counts as the nearest one.
+    pub const fn of(version: Version) -> Self {
+        Self { legacy: Legacy::of(version) }
+    }
+
+    /// The maximum number of equivocation reports in a block (V7).
+    pub fn equivocations_max(self) -> usize {
+        if self.legacy.lacks_reports { 0 } else { EQUIVOCATIONS_MAX }
+    }
+
+    /// How far a block's time may be ahead of the clock of a validator that votes for it (H4).
+    pub fn time_ahead_max_milliseconds(self) -> u64 {
+        if self.legacy.tolerates_wrong_time { legacy::TIME_AHEAD_MAX_MILLISECONDS } else { TIME_AHEAD_MAX_MILLISECONDS }
+    }
+
+    /// True if members' owners can vote on the chain's policy and on power limits (E7).
+    pub fn has_ballots(self) -> bool {
+        !self.legacy.lacks_ballots
+    }
+
+    /// True if each draft of a restart document has a random nonce (E6).
+    pub fn has_restart_nonce(self) -> bool {
+        !self.legacy.lacks_restart_nonce
+    }
+
+    /// True if transactions may use format 2, and with it assets and account keys (A1).
+    pub fn has_format_2(self) -> bool {
+        !self.legacy.lacks_format_2
+    }
+
+    /// True if a policy vote may include a capacity (A6).
+    pub fn has_capacity(self) -> bool {
+        !self.legacy.lacks_capacity
+    }
+
+    /// True if an epoch can end before its era does (E9).
+    pub fn has_early_cutoffs(self) -> bool {
+        !self.legacy.lacks_early_cutoffs
+    }
+
     /// Returns the thresholds against which the changes at one boundary are measured. They must be unable to halt the
     /// chain (E3). `members` and `old_power` describe the outgoing set.
+    ///
+    /// A set that tolerates no fault is measured by its new total power alone, so that three equal validators can admit
+    /// a fourth.
     pub fn change_limit(self, members: usize, old_power: u128, new_power: u128) -> Thresholds {
-        if self.small_sets_grow && members < VALIDATORS_MIN {
+        if members < VALIDATORS_MIN && !self.legacy.small_sets_cannot_grow {
             Thresholds::of(new_power)
         } else {
             Thresholds::of(old_power.min(new_power))
@@ -111,68 +113,21 @@ impl Protocol {
     }
 
     /// Its number.
-    pub fn version(self) -> Version {
+    pub const fn version(self) -> Version {
         Version(self as u32)
     }
 
-    /// Returns the rules of this version. All differences between versions are defined here and nowhere else.
+    /// Returns the rules of this version.
     pub fn rules(self) -> Rules {
-        match self {
-            Self::V1 => Rules {
-                equivocations_max: 0,
-                charges_failures: false,
-                keeps_running_set: false,
-                binds_voting_stake: false,
-                keeps_unbonding: false,
-                charges_emptying: false,
-                idle_gives_way: false,
-                has_ballots: false,
-                has_probation: false,
-                repairs_first: false,
-                keeps_price: false,
-                accepts_genesis_proofs: false,
-                shares_proof_checks: false,
-                skips_small_order: false,
-                time_ahead_max_milliseconds: 3_600_000,
-                has_restart_nonce: false,
-                limits_accounts: false,
-                has_format_2: false,
-                has_capacity: false,
-                has_early_cutoffs: false,
-                small_sets_grow: false,
-            },
-            Self::V2 => Rules { equivocations_max: EQUIVOCATIONS_MAX, ..Self::V1.rules() },
-            Self::V3 => Rules {
-                charges_failures: true,
-                keeps_running_set: true,
-                binds_voting_stake: true,
-                keeps_unbonding: true,
-                charges_emptying: true,
-                idle_gives_way: true,
-                ..Self::V2.rules()
-            },
-            Self::V4 => Rules {
-                has_ballots: true,
-                has_probation: true,
-                repairs_first: true,
-                keeps_price: true,
-                accepts_genesis_proofs: true,
-                shares_proof_checks: true,
-                skips_small_order: true,
-                time_ahead_max_milliseconds: 5_000,
-                has_restart_nonce: true,
-                limits_accounts: true,
-                ..Self::V3.rules()
-            },
-            Self::V5 => Rules { has_format_2: true, ..Self::V4.rules() },
-            Self::V6 => Rules { has_capacity: true, ..Self::V5.rules() },
-            Self::V7 => Rules { has_early_cutoffs: true, small_sets_grow: true, ..Self::V6.rules() },
-        }
+        Rules::of(self.version())
     }
 }
 
-/// The maximum number of equivocation reports in a block, across all versions. It limits the size of a header and the
-/// verification work that a leader can cause. In practice, far fewer reports are pending at one time.
+/// How far a block's time may be ahead of a voter's clock (H4).
+const TIME_AHEAD_MAX_MILLISECONDS: u64 = 5_000;
+
+/// The maximum number of equivocation reports in a block. It limits the size of a header and the verification
+/// work that a leader can cause. In practice, far fewer reports are pending at one time.
 pub const EQUIVOCATIONS_MAX: usize = 4;
 
 #[cfg(test)]
@@ -187,5 +142,12 @@ mod tests {
         }
         assert_eq!(Protocol::known(Version(0)), None);
         assert_eq!(Protocol::known(Version(Protocol::LATEST.version().0 + 1)), None);
+    }
+
+    #[test]
+    fn only_the_latest_version_has_no_departures() {
+        for protocol in Protocol::ALL {
+            assert_eq!(protocol.rules().legacy == Legacy::default(), protocol == Protocol::LATEST, "{protocol:?}");
+        }
     }
 }

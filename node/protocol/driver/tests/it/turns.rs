@@ -334,7 +334,7 @@ fn a_block_from_the_future_gets_a_vote_when_its_time_comes_or_a_quorum_notarizes
     let waiting = || {
         let mut driver = validator(Vec::new());
         driver.turn(Millis(0), 0, answers()).unwrap();
-        let time_milliseconds = Protocol::V2.rules().time_ahead_max_milliseconds + 40;
+        let time_milliseconds = Protocol::V2.rules().time_ahead_max_milliseconds() + 40;
         let block = Block { time_milliseconds, ..first_block(&driver, 1, &[]) };
         let output = driver.turn(Millis(0), 0, [proposal(&block)]).unwrap();
         assert_eq!((output.wake, votes(output)), (Some(Millis(40)), Vec::new()));

@@ -180,7 +180,7 @@ impl<'s, 'c, E: Entries> Stage<'s, 'c, E> {
     /// Finds room for more keys in a list that is already paid for. Otherwise, every list that a full ledger took for
     /// its single key could grow to eight.
     pub(super) fn lengthen_keys(&mut self, account: Address, added: usize) -> Result<(), OperationError> {
-        if added == 0 || !self.context.turn.rules.has_capacity {
+        if added == 0 || self.context.turn.rules.legacy.lacks_capacity {
             return Ok(());
         }
         self.find_room(added as u64, Purpose::Keys(account))

@@ -2,7 +2,7 @@
 //!
 //! | width | field |
 //! | --- | --- |
-//! | 1 | version: 3, or 4 if the number of effects needs four bytes. Older records have 1, or 2 if failed transactions used their nonce and paid their fee, and omit the next two fields |
+//! | 1 | version: 3, or 4 if the number of effects needs four bytes. [Older records](legacy::records) omit the next two fields |
 //! | 1 | 1 if failed transactions used their nonce and paid their fee |
 //! | 8 | views skipped between the parent's view and the block's |
 //! | 4 | number of runs |
@@ -42,12 +42,11 @@ use bizra_transaction::{Address, AssetId};
 use crate::block::BlockOutcome;
 use crate::effect::{Effect, Moment};
 use crate::failure::Failure;
+use crate::legacy;
 use crate::payload::PAYLOAD_TRANSACTIONS_MAX;
 use crate::stored::Fields;
 use crate::validator::Member;
 
-const VERSION_1: u8 = 1;
-const VERSION_2: u8 = 2;
 const VERSION: u8 = 3;
 /// Every stake release has an effect, so a block can have more effects than two bytes can count.
 const VERSION_MANY_EFFECTS: u8 = 4;
@@ -145,29 +144,13 @@ impl BlockRecord {
         }
     }
 
-    /// Reduces the record to the data that record versions 1 and 2 stored.
-    #[must_use]
-    pub fn of_earlier_versions(mut self) -> Self {
-        self.skipped_views = None;
-        self.effects.retain(|(_, effect)| !matches!(effect, Effect::StakeMatures { .. }));
-        for (_, effect) in &mut self.effects {
-            match effect {
-                Effect::ValidatorJailed { slashed_reserved, .. } => *slashed_reserved = None,
-                Effect::ValidatorSetChosen { named, .. } => named.clear(),
-                _ => {}
-            }
-        }
-        self
-    }
-
     /// The stored form.
     pub fn encode(&self) -> Vec<u8> {
         let few_effects = u16::try_from(self.effects.len()).ok();
-        let mut bytes = match (self.skipped_views, self.charges_failures) {
-            (None, false) => vec![VERSION_1],
-            (None, true) => vec![VERSION_2],
-            (Some(_), charges_failures) if few_effects.is_none() => vec![VERSION_MANY_EFFECTS, charges_failures.into()],
-            (Some(_), charges_failures) => vec![VERSION, charges_failures.into()],
+        let mut bytes = match self.skipped_views {
+            None => vec![legacy::records::version(self)],
+            Some(_) if few_effects.is_none() => vec![VERSION_MANY_EFFECTS, self.charges_failures.into()],
+            Some(_) => vec![VERSION, self.charges_failures.into()],
         };
         bytes.extend(self.skipped_views.into_iter().flat_map(u64::to_be_bytes));
 
@@ -198,17 +181,14 @@ impl BlockRecord {
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let mut fields = Fields(bytes);
         let version = fields.u8()?;
-        let (charges_failures, skipped_views) = match version {
-            VERSION_1 => (false, None),
-            VERSION_2 => (true, None),
-            VERSION | VERSION_MANY_EFFECTS => match fields.u8()? {
-                charged @ 0..=1 => (charged == 1, Some(fields.u64()?)),
-                _ => return None,
-            },
-            _ => return None,
+        let mut record = match version {
+            VERSION | VERSION_MANY_EFFECTS => {
+                let charges_failures = fields.u8().filter(|flag| *flag <= 1)? == 1;
+                Self { charges_failures, skipped_views: Some(fields.u64()?), ..Self::default() }
+            }
+            _ => legacy::records::empty_record(version)?,
         };
 
-        let mut record = Self { charges_failures, skipped_views, ..Self::default() };
         let mut transactions: u32 = 0;
         for _ in 0..fields.u32()? {
             let verdict = Verdict::from_number(fields.u8()?)?;

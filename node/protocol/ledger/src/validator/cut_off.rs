@@ -88,7 +88,7 @@ impl Registry {
         if ends_era {
             self.update_reputations(&mut members, entries)?;
         }
-        if rules.has_early_cutoffs {
+        if !rules.legacy.lacks_early_cutoffs {
             self.update_budgets(&latest, &members, height, entries)?;
         }
 
@@ -105,7 +105,7 @@ impl Registry {
 
     /// Returns the probation with which a validator joins.
     fn newcomer_probation(&self, rules: Rules) -> Probation {
-        let is_by_stake = rules.has_probation && self.policy.admission == Admission::Stake;
+        let is_by_stake = self.policy.admission == Admission::Stake && !rules.legacy.lacks_probation;
         if is_by_stake { Probation::Serving } else { Probation::None }
     }
 
@@ -160,15 +160,15 @@ impl Registry {
         // Evidence for an epoch remains valid as long as the stakes that backed that epoch are unbonding.
         // Despite their names, `unbonding_epochs` counts eras, and `epoch_blocks` is the length of an era.
         let eras = u64::from(self.parameters.unbonding_epochs) + EXTRA_RETAINED_ERAS;
-        let slashable = if rules.has_early_cutoffs {
+        let slashable = if rules.legacy.lacks_early_cutoffs {
+            next.epoch.saturating_sub(eras)
+        } else {
             let since = next.cutoff.saturating_sub(eras.saturating_mul(self.parameters.epoch_blocks));
             self.latest_at(since).map_or(0, |set| set.epoch)
-        } else {
-            next.epoch.saturating_sub(eras)
         };
 
         let reportable = running.0.saturating_sub(EQUIVOCATION_EPOCHS);
-        if rules.keeps_running_set { slashable.min(reportable) } else { slashable }
+        if rules.legacy.drops_running_set { slashable } else { slashable.min(reportable) }
     }
 
     pub(super) fn set_protocol_version(
@@ -246,7 +246,7 @@ impl Registry {
     ) -> Option<&Arc<ValidatorSetRecord>> {
         let era_start = height.saturating_sub(self.parameters.epoch_blocks);
         let chosen_at_start: &ValidatorSetRecord =
-            if rules.has_early_cutoffs { self.latest_at(era_start)? } else { latest };
+            if rules.legacy.lacks_early_cutoffs { latest } else { self.latest_at(era_start)? };
 
         // A set takes over a few blocks after its cut-off. Until then, the previous set still votes.
         self.set_before(chosen_at_start)

@@ -10,7 +10,7 @@ use bizra_proto::policy::Admission;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::schedule::Schedule;
 use bizra_simplex::types::{Epoch, Height};
-use bizra_simplex::{Protocol, Rules, Version};
+use bizra_simplex::{Rules, Version};
 use bizra_transaction::Address;
 
 use super::budgets::{Budgets, Payer};
@@ -100,7 +100,7 @@ impl Registry {
         rules: Rules,
         entries: &mut impl Entries,
     ) -> Result<Option<CutoffOutcome>, StorageError> {
-        if !rules.has_early_cutoffs || !self.has_room_for_cutoff(height, epoch)? {
+        if rules.legacy.lacks_early_cutoffs || !self.has_room_for_cutoff(height, epoch)? {
             return Ok(None);
         }
 
@@ -199,8 +199,7 @@ impl Registry {
         set: &ValidatorSetRecord,
         entries: &mut impl Entries,
     ) -> Result<(), StorageError> {
-        let protocol = Protocol::known(Version(set.version));
-        if !protocol.is_some_and(|protocol| protocol.rules().has_early_cutoffs) {
+        if Rules::of(Version(set.version)).legacy.lacks_early_cutoffs {
             return Ok(());
         }
 

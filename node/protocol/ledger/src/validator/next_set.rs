@@ -116,7 +116,8 @@ pub(super) fn next_members(
     let on_probation: BTreeSet<Address> =
         wanted.iter().filter(|change| change.on_probation).map(|change| change.owner).collect();
     wanted.sort_by_cached_key(|change| {
-        (change.is_unpaid, rules.repairs_first.then(|| change.kind(current)), change.queued_at, change.owner)
+        let kind = (!rules.legacy.orders_changes_by_age).then(|| change.kind(current));
+        (change.is_unpaid, kind, change.queued_at, change.owner)
     });
 
     let mut queued = Vec::new();

@@ -407,7 +407,7 @@ impl Registry {
         checks: u32,
         context: &mut OperationContext<'_, E>,
     ) -> Result<(), Failure> {
-        let has_own_shares = context.rules.shares_proof_checks && !planted(Bug::ProofChecksShared);
+        let has_own_shares = !context.rules.legacy.pools_proof_checks && !planted(Bug::ProofChecksShared);
         let share_owner = match sender {
             Some(sender) if has_own_shares && self.is_privileged(sender) => Some(sender),
             _ => None,
@@ -465,7 +465,7 @@ impl Registry {
             false if self.validators.len() >= REGISTERED_MAX => Failure::RegistryFull,
             false => return Ok(None),
         };
-        if !context.rules.idle_gives_way {
+        if context.rules.legacy.keeps_idle_registrations {
             return Err(failure.into());
         }
 
@@ -538,7 +538,7 @@ impl Registry {
         }
 
         let signs_genesis = proof.height == 0 && proof.block == (context.domain)(Epoch(0));
-        let is_fresh = (signs_genesis && context.rules.accepts_genesis_proofs)
+        let is_fresh = (signs_genesis && !context.rules.legacy.refuses_genesis_proofs)
             || (context.recent_block)(proof.height) == Some(proof.block);
         if !is_fresh {
             return Err(Failure::StaleKeyProof.into());

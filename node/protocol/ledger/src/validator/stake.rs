@@ -79,7 +79,7 @@ impl Registry {
         let power = self.latest()?.of_owner(&owner).map_or(0, |member| member.power);
         let granted = self.validators.get(&owner).map_or(0, |validator| validator.granted_power);
         let bound = self.standing(owner).stake_for(power.saturating_sub(granted), self.parameters.stake_per_power);
-        Ok(if rules.binds_voting_stake { bound } else { 0 })
+        Ok(if rules.legacy.pays_out_voting_stake { 0 } else { bound })
     }
 
     /// Returns the power from grant and stake, without the limit.

@@ -268,7 +268,7 @@ impl Registry {
             // Consensus derives the scheduled cut-offs from this length before anything is executed.
             return Err(Failure::EpochLengthFixed.into());
         }
-        if rules.keeps_unbonding && parameters.unbonding_epochs < self.unbonding_min {
+        if parameters.unbonding_epochs < self.unbonding_min && !rules.legacy.shortens_unbonding {
             return Err(Failure::UnbondingTooShort.into());
         }
 
@@ -299,7 +299,7 @@ impl Registry {
     ) -> Result<(), StorageError> {
         // An approval may predate the current protocol version and its rules.
         let protocol_version = self.parameters.protocol_version;
-        let unbonding_min = if rules.keeps_unbonding { self.unbonding_min } else { 0 };
+        let unbonding_min = if rules.legacy.shortens_unbonding { 0 } else { self.unbonding_min };
         for approved in self.approvals.values_mut() {
             approved.protocol_version = protocol_version;
             approved.unbonding_epochs = approved.unbonding_epochs.max(unbonding_min);
@@ -310,7 +310,7 @@ impl Registry {
             is_supermajority(latest, approving.map(|(owner, _)| owner))
         });
         if let Some(parameters) = adopted {
-            if rules.keeps_price && parameters.stake_per_power != self.parameters.stake_per_power {
+            if parameters.stake_per_power != self.parameters.stake_per_power && !rules.legacy.reprices_members {
                 self.keep_prices(latest, entries)?;
             }
             entries.set(EntryKey::single(Domain::Parameters), Some(parameters.encode().to_vec()))?;
