@@ -277,7 +277,12 @@ impl<'a> AnyTransaction<'a> {
 impl<'a, A: Debit> Transaction<'a, A> {
     /// Returns the amount debited immediately from the sender's balance, in base units; `None` on overflow.
     pub fn cost(&self) -> Option<u64> {
-        self.terms.fee.checked_add(self.action.debit())
+        self.cost_with(self.terms.fee)
+    }
+
+    /// Like [`Self::cost`], if the transaction pays this fee instead of the one that it has signed.
+    pub fn cost_with(&self, fee: u64) -> Option<u64> {
+        fee.checked_add(self.action.debit())
     }
 
     /// The message the signature is over, in two parts.

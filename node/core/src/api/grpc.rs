@@ -349,7 +349,7 @@ impl Ledger for LedgerService {
             let owner = Address(fixed(&request.owner, "an address")?);
             let (state, height) = self.api.validator(owner, wanted).await?;
             let stake_per_power = self.api.stake_per_power().await?;
-            Ok(state.into_response(height, stake_per_power))
+            Ok(state.into_response(owner, height, stake_per_power))
         })
         .await
     }

@@ -4,7 +4,7 @@ use std::sync::{Arc, mpsc};
 
 use bizra_chain::{Batch, Member, PublicKey};
 use bizra_driver::signing_record::BlockWrite;
-use bizra_driver::{Change, Disk, DiskError, Recovered};
+use bizra_driver::{Change, Disk, DiskError, Owner, Recovered};
 use bizra_ledger::ValidatorSetRecord;
 use bizra_simplex::types::{Digest, Epoch, Height};
 use bizra_simplex::{Block, Certificate, Checkpoint, Version};
@@ -223,6 +223,14 @@ impl Disk for NodeDisk {
 
     fn validators(&self, epoch: Epoch) -> Result<Option<Vec<Member>>, DiskError> {
         Ok(self.set(epoch)?.map(|set| set.voters()))
+    }
+
+    fn owners(&self, epoch: Epoch) -> Result<Option<Vec<Owner>>, DiskError> {
+        Ok(self.set(epoch)?.map(|set| set.members.iter().map(|member| Owner(member.owner.0)).collect()))
+    }
+
+    fn overdrawn(&self) -> Vec<Owner> {
+        self.summary.lock().overdrawn.clone()
     }
 
     fn cutoff(&self, epoch: Epoch) -> Result<Option<Height>, DiskError> {

@@ -14,11 +14,11 @@ use super::disk::{NodeDisk, disk_error};
 use super::executor::Executor;
 use super::keys::NodeKeys;
 use super::metrics::ConsensusMetrics;
-use super::runtime::{Ended, LOG_TARGET, ReturnedPayloads};
+use super::runtime::{Ended, LOG_TARGET};
 use super::status::{StatusUpdate, observe, publish};
 use super::verifier::Verifier;
 use crate::history::{History, HistoryRelay};
-use crate::mempool::PackedBatch;
+use crate::mempool::{PackedBatch, TransactionPool};
 use crate::monitoring::StatusHandle;
 use crate::monitoring::freshness::FreshnessTracker;
 use crate::p2p::{Inbound, NetworkEvent, NetworkHandle, PeerId};
@@ -78,8 +78,7 @@ pub(super) struct EventLoop {
     pub(super) results: mpsc::UnboundedReceiver<Input>,
     pub(super) metrics: ConsensusMetrics,
     pub(super) status: StatusHandle,
-    pub(super) aligned: Box<dyn Fn(bool) + Send>,
-    pub(super) returned: ReturnedPayloads,
+    pub(super) pool: TransactionPool,
     pub(super) payloads: mpsc::Receiver<PackedBatch>,
     pub(super) events: mpsc::Receiver<NetworkEvent>,
     pub(super) network: NetworkHandle,
@@ -95,6 +94,9 @@ pub(super) struct EventLoop {
 impl EventLoop {
     /// Executes the blocks that the driver's `first` output names, and returns the output of the turn that follows.
     pub(super) fn recover(&mut self, first: Output) -> Result<Output, Halt> {
+        for payload in self.driver.own_payloads() {
+            self.pool.on_resumed(payload);
+        }
         self.dispatch(first)?;
         self.executor.wait().map_err(Halt::Disk)?;
 
@@ -244,11 +246,11 @@ impl EventLoop {
         self.executor.execute(output.execute).map_err(Halt::Disk)?;
 
         for payload in &output.returned {
-            (self.returned)(payload);
+            self.pool.on_returned(payload);
         }
 
         let aligned_peers = self.driver.aligned_peers();
-        (self.aligned)(aligned_peers.is_some());
+        self.pool.set_aligned(aligned_peers.is_some());
         self.verifier.expect(aligned_peers.unwrap_or(0));
 
         let peers = self.network.senders();
@@ -292,6 +294,7 @@ impl EventLoop {
 
         let history = self.history.summary();
         self.snapshots.heights(self.driver.executed(), self.driver.network_height(), history.is_next_block_lost);
+        self.driver.set_short_of_space(self.pool.is_short_of_space());
         self.driver.set_sources(history.sources.iter().map(|peer| peer.0).collect());
         self.driver.set_upstreams(self.network.upstreams().iter().map(|peer| peer.0).collect());
 

@@ -7,11 +7,12 @@
 use std::sync::Arc;
 
 use bizra_chain::Batch;
-use bizra_driver::{DiskError, Executable, Input};
-use bizra_ledger::ValidatorSetRecord;
+use bizra_driver::{DiskError, Executable, Input, Owner};
+use bizra_ledger::{ALLOWANCE_MAX, Member, ValidatorSetRecord};
 use bizra_proto::capacity::Capacity;
 use bizra_proto::policy::Policy;
 use bizra_simplex::Version;
+use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::Height;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedSender;
@@ -21,6 +22,7 @@ use super::metrics::ConsensusMetrics;
 use super::runtime::ConsensusError;
 use super::stage::{Failure, Stage};
 use crate::chain_store::ChainStore;
+use crate::mempool::{OwnExecution, TransactionPool};
 use crate::snapshot::SnapshotMaker;
 use crate::state::{BlockChanges, BlockOutcome, RestartError};
 use crate::storage::FrozenEffects;
@@ -35,6 +37,8 @@ pub(super) struct LedgerSummary {
     pub(super) capacity: Capacity,
     /// Voting power in the latest computed set that signals a version that this node does not support (P1).
     pub(super) newer_power: u64,
+    /// The owners whose allowance is negative (D8).
+    pub(super) overdrawn: Vec<Owner>,
     /// The validators that the last restart names, once the block before it is executed (E6).
     pub(super) restarted: Option<Arc<ValidatorSetRecord>>,
 }
@@ -46,6 +50,10 @@ pub(super) type SharedSummary = Arc<Mutex<LedgerSummary>>;
 pub(super) struct ExecutorSetup {
     pub(super) store: ChainStore,
     pub(super) executed: ExecutedBlocks,
+    /// Learns the results of this validator's own batches.
+    pub(super) pool: TransactionPool,
+    /// This node's consensus key.
+    pub(super) key: [u8; 32],
     pub(super) maker: SnapshotMaker,
     /// The lowest protocol version that this node does not support.
     pub(super) newer_version: Version,
@@ -98,6 +106,7 @@ impl Executor {
         let summary = SharedSummary::default();
         let mut worker = Worker { setup, sealer, summary: summary.clone() };
         worker.summarize().map_err(bizra_driver::Halt::Disk)?;
+        worker.report_own(OwnExecution::default()).map_err(bizra_driver::Halt::Disk)?;
 
         let stage = Stage::start("executor", failure.clone(), move |blocks: Vec<_>| worker.run(&blocks))?;
         Ok(Self { stage, failure, summary })
@@ -143,7 +152,7 @@ impl Worker {
         if writes.includes_deferred() {
             self.sealer.wait()?;
             self.setup.store.seal(changes, &mut writes).and_then(|()| writes.commit_synced()).map_err(disk_error)?;
-            self.publish(outcome)?;
+            self.publish(outcome, batches)?;
             if ends_era {
                 self.setup.maker.cutoff_executed();
             }
@@ -152,18 +161,53 @@ impl Worker {
         }
 
         writes.commit_unsynced().map_err(disk_error)?;
-        self.publish(outcome)?;
+        self.publish(outcome, batches)?;
         let effects = changes.is_checkpoint().then(|| database.freeze_effects());
         self.sealer.submit(SealerJob { height, changes, effects })
     }
 
     /// Reports a block whose effects are readable to clients and the driver.
-    fn publish(&mut self, outcome: BlockOutcome) -> Result<(), DiskError> {
+    fn publish(&mut self, outcome: BlockOutcome, batches: &[Batch]) -> Result<(), DiskError> {
         let height = outcome.height;
+        let is_own = |batch: &Batch| self.origin(batch, |origin| origin.consensus_key) == Some(self.setup.key);
+        self.report_own(OwnExecution::of(&outcome, batches, is_own))?;
+        if height.0.is_multiple_of(CHECKPOINT_INTERVAL) {
+            self.measure_allowances()?;
+        }
+
         (self.setup.executed)(Arc::new(outcome));
         self.summarize()?;
         self.respond(Input::Executed(height));
         Ok(())
+    }
+
+    /// Tells the mempool about its own batches. Either of the two latest sets may be voting.
+    fn report_own(&self, own: OwnExecution) -> Result<(), DiskError> {
+        let ledger = self.setup.store.ledger();
+        let latest = ledger.latest_validators().map_err(disk_error)?;
+        let previous = latest.epoch.checked_sub(1).and_then(|epoch| ledger.validators_of_epoch(epoch));
+
+        let mut members = latest.members.iter().chain(previous.iter().flat_map(|set| &set.members));
+        let own_member = members.find(|member| member.consensus_key == self.setup.key);
+        let allowance = own_member.map_or(ALLOWANCE_MAX, |member| ledger.allowances().of(member.owner));
+        self.setup.pool.on_own_executed(own, allowance);
+        Ok(())
+    }
+
+    fn measure_allowances(&self) -> Result<(), DiskError> {
+        let ledger = self.setup.store.ledger();
+        let gauges = &self.setup.metrics.allowances;
+        gauges.reset();
+        for Member { owner, .. } in &ledger.latest_validators().map_err(disk_error)?.members {
+            gauges.with_label_values(&[owner.to_bech32m()]).set(ledger.allowances().of(*owner));
+        }
+        Ok(())
+    }
+
+    /// Reads a field of the member that has signed a batch.
+    fn origin<T>(&self, batch: &Batch, field: impl FnOnce(&Member) -> T) -> Option<T> {
+        let set = self.setup.store.ledger().validators_of_epoch(batch.epoch.0)?;
+        set.members.get(usize::from(batch.origin.0)).map(field)
     }
 
     fn respond(&self, input: Input) {
@@ -183,15 +227,14 @@ impl Worker {
         summary.policy = ledger.policy();
         summary.capacity = ledger.capacity();
         summary.newer_power = newer_power;
+        summary.overdrawn = ledger.allowances().overdrawn().map(|owner| Owner(owner.0)).collect();
         summary.restarted = restarted.or(summary.restarted.take());
         Ok(())
     }
 
     fn count_stored(&self, batches: &[Batch]) {
         for batch in batches {
-            let set = self.setup.store.ledger().validators_of_epoch(batch.epoch.0);
-            let origin = set.as_ref().and_then(|set| set.members.get(usize::from(batch.origin.0)));
-            let owner = origin.map_or_else(|| "unknown".to_owned(), |member| member.owner.to_bech32m());
+            let owner = self.origin(batch, |origin| origin.owner.to_bech32m()).unwrap_or_else(|| "unknown".to_owned());
             self.setup.metrics.stored_bytes.with_label_values(&[owner]).inc_by(batch.payload.len() as u64);
         }
     }

@@ -1,7 +1,7 @@
 //! Metrics of consensus.
 
 use bizra_monitoring::Registry;
-use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge};
+use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
 use crate::snapshot::SnapshotMetrics;
 
@@ -19,6 +19,8 @@ pub struct ConsensusMetrics {
     pub(super) malformed_frames: IntCounter,
     pub(super) evidence: IntCounter,
     pub(super) stored_bytes: IntCounterVec,
+    pub(super) allowances: IntGaugeVec,
+    pub(super) restricted_members: IntGauge,
     pub(super) protocol_version: IntGauge,
     pub(super) supported_version: IntGauge,
     pub(super) newer_power: IntGauge,
@@ -79,6 +81,15 @@ impl ConsensusMetrics {
                 "bizra_member_stored_bytes_total",
                 "Bytes of the ordered batches, which every node stores, by the owner of the validator that sent them.",
                 &["owner"],
+            )?,
+            allowances: registry.gauge_vec(
+                "bizra_member_allowance",
+                "Skipped transactions that each member may still order, by owner, as of the last checkpoint.",
+                &["owner"],
+            )?,
+            restricted_members: registry.gauge(
+                "bizra_consensus_restricted_members",
+                "Members whose batches this node refuses, because they are overdrawn or too many were dropped.",
             )?,
             snapshots,
         })

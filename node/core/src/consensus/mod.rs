@@ -19,5 +19,5 @@ pub use executor::ExecutedBlocks;
 pub use keys::NodeKeys;
 pub use metrics::ConsensusMetrics;
 pub use record_file::{RecordFile, RecordFileError};
-pub use runtime::{Consensus, ConsensusError, ConsensusSetup, DriverInbox, Ended, ReturnedPayloads, binding};
+pub use runtime::{Consensus, ConsensusError, ConsensusSetup, DriverInbox, Ended, binding};
 pub use runtime::{is_record_refused, open_record};

@@ -26,7 +26,7 @@ use crate::chain_store::ChainStore;
 use crate::configuration::LoadedGenesis;
 use crate::history::History;
 use crate::identity::{ConsensusKey, IdentityError, SignerDirectory};
-use crate::mempool::{KeyCache, PackedBatch, PayloadVerifier};
+use crate::mempool::{KeyCache, PackedBatch, PayloadVerifier, TransactionPool};
 use crate::monitoring::StatusHandle;
 use crate::p2p::{NetworkEvent, NetworkHandle};
 use crate::snapshot::{SnapshotCallback, SnapshotMaker, SnapshotService, SnapshotStore};
@@ -86,9 +86,6 @@ impl From<ConsensusError> for Termination {
         Self { reason, message: error.to_string() }
     }
 }
-
-/// Receives the payloads that consensus returns unordered.
-pub type ReturnedPayloads = Box<dyn Fn(&[u8]) + Send>;
 
 /// The channel on which the threads that work for the driver report to it.
 pub struct DriverInbox {
@@ -154,10 +151,8 @@ pub struct ConsensusSetup {
     pub events: mpsc::Receiver<NetworkEvent>,
     /// Payloads from the `mempool`.
     pub payloads: mpsc::Receiver<PackedBatch>,
-    /// Receives the payloads that this node may no longer submit to the chain.
-    pub returned: ReturnedPayloads,
-    /// Learns after each turn whether batches should end at the ticks of the wall clock (T6).
-    pub aligned: Box<dyn Fn(bool) + Send>,
+    /// Learns what becomes of its payloads, and whether they should end at the ticks of the wall clock (T6).
+    pub pool: TransactionPool,
     /// Receives the node's status.
     pub status: StatusHandle,
     /// Metrics.
@@ -282,6 +277,8 @@ fn start_driver(setup: ConsensusSetup) -> Result<(EventLoop, Output), ConsensusE
     let executor = Executor::start(ExecutorSetup {
         store,
         executed: setup.executed,
+        pool: setup.pool.clone(),
+        key: setup.key.public_key(),
         maker: setup.snapshot_maker,
         newer_version: Version(versions.supported.version().0.saturating_add(1)),
         inputs,
@@ -313,8 +310,7 @@ fn start_driver(setup: ConsensusSetup) -> Result<(EventLoop, Output), ConsensusE
         results,
         metrics,
         status: setup.status,
-        aligned: setup.aligned,
-        returned: setup.returned,
+        pool: setup.pool,
         payloads: setup.payloads,
         events: setup.events,
         network: setup.network,

@@ -61,6 +61,7 @@ pub(super) fn publish(
     metrics.finalized_height.set(anchor.height().0.cast_signed());
     metrics.view.set(core.view().0.cast_signed());
     metrics.unordered_batches.set((driver.unordered_batches() as u64).cast_signed());
+    metrics.restricted_members.set((driver.restricted_owners().len() as u64).cast_signed());
     metrics.protocol_version.set(i64::from(core.config().protocol.version().0));
     metrics.supported_version.set(i64::from(supported.version().0));
     metrics.newer_power.set(newer_power.cast_signed());

@@ -20,8 +20,8 @@ pub struct ExecutedTransaction {
     pub encoded: Bytes,
     /// `None` if it was applied.
     pub failure: Option<Failure>,
-    /// False for a failure under the rules in which failures were free.
-    pub paid_fee: bool,
+    /// The fee that it paid, in base units, unless that is the one that it signed.
+    pub paid_fee: Option<u64>,
     /// What the sender paid for new entries, in base units.
     pub entry_charge: u64,
 }
@@ -57,17 +57,19 @@ impl EventLog {
                     time_milliseconds: block.header.time_milliseconds,
                     encoded: body.slice_ref(entry.transaction),
                     failure,
-                    paid_fee: failure.is_none() || record.charges_failures,
+                    paid_fee: (failure.is_some() && !record.charges_failures).then_some(0),
                     entry_charge: 0,
                 });
             }
         }
 
-        for effect in &record.effects {
-            if let (Moment::With(index), Effect::EntriesCharged { amount }) = effect
-                && let Some(transaction) = transactions.get_mut(*index as usize)
-            {
-                transaction.entry_charge = *amount;
+        for (moment, effect) in &record.effects {
+            let Moment::With(index) = moment else { continue };
+            let Some(transaction) = transactions.get_mut(*index as usize) else { continue };
+            match effect {
+                Effect::FeePaid { amount } => transaction.paid_fee = Some(*amount),
+                Effect::EntriesCharged { amount } => transaction.entry_charge = *amount,
+                _ => {}
             }
         }
         Ok(transactions)

@@ -3,9 +3,10 @@
 //! cannot take another sender's nonce.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use bizra_ledger::RECEIPT_BLOCKS;
+use bizra_ledger::{RECEIPT_BLOCKS, fee_due, is_predictable};
 use bizra_simplex::Protocol;
 use bizra_simplex::types::{Digest, Epoch};
 use bizra_transaction::{Address, AnyAction, AnyTransaction, ChainId, FeeClass, Operation, OwnerStatus, TransactionId};
@@ -15,8 +16,11 @@ use parking_lot::Mutex;
 use super::backlog::Route;
 use super::metrics::TransactionMetrics;
 use super::outcome::{self, Finding, Seen};
+use super::outflow::Condition;
 use super::pending::PendingSet;
+use super::pool::Shared;
 use super::rejection::Rejection;
+use super::relaying::Outgoing;
 use super::signatures::{SignatureChecker, SignatureItem};
 use crate::state::{Account, LedgerReader};
 use crate::storage::StorageError;
@@ -44,10 +48,11 @@ pub(super) struct Validated {
     pub(super) id: TransactionId,
     pub(super) sender: Address,
     pub(super) nonce: u64,
+    /// What its inclusion costs, which may be less than it has signed (A9).
     pub(super) fee: u64,
     /// The slots that it takes in the backlog.
     pub(super) weight: usize,
-    /// Amount plus fee, or `None` on overflow.
+    /// Amount plus that fee, or `None` on overflow.
     pub(super) cost: Option<u64>,
     pub(super) expiry_height: u64,
     /// The finalized height at its checks.
@@ -90,9 +95,18 @@ struct MinimumFee<'a> {
     members: Option<Vec<Address>>,
 }
 
-impl MinimumFee<'_> {
+impl<'a> MinimumFee<'a> {
+    fn read(ledger: &'a LedgerReader) -> Result<Self, StorageError> {
+        Ok(Self { ledger, amount: ledger.policy()?.minimum_fee, members: None })
+    }
+
     /// True if the minimum does not apply to the transaction.
     fn is_exempt(&mut self, transaction: &AnyTransaction<'_>) -> Result<bool, StorageError> {
+        Ok(self.is_governance(transaction)? && self.ledger.allowances()?.admits_exemption(transaction.sender))
+    }
+
+    /// True for an operation or a ballot of a member's owner or an approved owner.
+    fn is_governance(&mut self, transaction: &AnyTransaction<'_>) -> Result<bool, StorageError> {
         let class = FeeClass::of(&transaction.action);
         if !class.may_be_exempt() {
             return Ok(false);
@@ -113,18 +127,31 @@ pub type VoteDomains = Arc<dyn Fn(Epoch) -> Digest + Send + Sync>;
 
 /// The context that transactions are checked against.
 pub(super) struct Checks<'a> {
-    pub(super) chain: ChainId,
-    pub(super) domains: &'a VoteDomains,
+    chain: ChainId,
+    domains: &'a VoteDomains,
     /// The version of the current epoch. Versions only add kinds, so a batch stays valid in later epochs.
-    pub(super) protocol: Protocol,
-    pub(super) finalized_height: u64,
+    protocol: Protocol,
+    finalized_height: u64,
     /// If true, only the operations and ballots with which owners maintain the validator set are admitted.
-    pub(super) is_volume_low: bool,
-    pub(super) ledger: &'a LedgerReader,
-    pub(super) metrics: &'a TransactionMetrics,
+    is_volume_low: bool,
+    ledger: &'a LedgerReader,
+    metrics: &'a TransactionMetrics,
 }
 
-impl Checks<'_> {
+impl<'a> Checks<'a> {
+    /// The context as of now. The round that it serves must begin afterward.
+    pub(super) fn of(shared: &'a Shared) -> Self {
+        Self {
+            chain: shared.chain,
+            domains: &shared.domains,
+            protocol: *shared.protocol.borrow(),
+            finalized_height: *shared.finalized_height.borrow(),
+            is_volume_low: shared.is_volume_low.load(Ordering::Relaxed),
+            ledger: &shared.ledger,
+            metrics: &shared.metrics,
+        }
+    }
+
     /// Checks one round of submissions and returns the verdicts in the same order. The accounts are read at some point
     /// during the check.
     pub(super) fn run(
@@ -202,7 +229,7 @@ impl Checks<'_> {
     fn check_state(&self, candidates: &[Candidate<'_>]) -> Result<Vec<Verdict>, StorageError> {
         let transactions: Vec<_> = candidates.iter().map(|candidate| candidate.validated).collect();
         let findings = outcome::read(self.ledger, self.finalized_height, &transactions, Seen::Never)?;
-        let mut fees = MinimumFee { ledger: self.ledger, amount: self.ledger.policy()?.minimum_fee, members: None };
+        let mut fees = MinimumFee::read(self.ledger)?;
 
         let mut verdicts = Vec::with_capacity(candidates.len());
         for (candidate, (finding, account)) in candidates.iter().zip(findings) {
@@ -211,11 +238,66 @@ impl Checks<'_> {
                 Finding::Closed(rejection) => Verdict::Refused(rejection),
                 Finding::Open => match self.obstacle(candidate, account, &mut fees)? {
                     Some(rejection) => Verdict::Refused(rejection),
-                    None => Verdict::Validated(candidate.validated, account),
+                    None => Verdict::Validated(self.with_fee_due(candidate, fees.amount), account),
                 },
             });
         }
         Ok(verdicts)
+    }
+
+    /// Returns a candidate's fields with the fee that it pays at this minimum.
+    fn with_fee_due(&self, candidate: &Candidate<'_>, minimum: u64) -> Validated {
+        let fee = fee_due(candidate.validated.fee, minimum, self.protocol.rules());
+        Validated { fee, cost: candidate.transaction.cost_with(fee), ..candidate.validated }
+    }
+
+    /// Checks admitted transactions again, just before they enter a batch.
+    pub(super) fn meet_conditions(
+        &self,
+        dequeued: &[(Outgoing, Condition)],
+    ) -> Result<Vec<Result<(), Rejection>>, StorageError> {
+        let mut results = vec![Ok(()); dequeued.len()];
+        let mut candidates = Vec::new();
+        for (place, (outgoing, condition)) in dequeued.iter().enumerate() {
+            if *condition != Condition::None {
+                results[place] = self.decode(place, &outgoing.bytes).map(|candidate| candidates.push(candidate));
+            }
+        }
+
+        let mut fees = MinimumFee::read(self.ledger)?;
+        for (candidate, verdict) in candidates.iter().zip(self.check_state(&candidates)?) {
+            let (_, condition) = dequeued[candidate.place];
+            let rejection = match verdict {
+                Verdict::Validated(validated, account) if condition == Condition::Safe => {
+                    self.risk(&candidate.transaction, validated, account, &mut fees)?
+                }
+                Verdict::Validated(..) => None,
+                // Settlement finds the receipt.
+                Verdict::Final(_) => Some(Rejection::TimedOut),
+                Verdict::Refused(rejection) => Some(rejection),
+            };
+            results[candidate.place] = rejection.map_or(Ok(()), Err);
+        }
+        Ok(results)
+    }
+
+    /// Returns why a transaction that passes admission is not safe (D9).
+    fn risk(
+        &self,
+        transaction: &AnyTransaction<'_>,
+        validated: Validated,
+        account: Account,
+        fees: &mut MinimumFee<'_>,
+    ) -> Result<Option<Rejection>, StorageError> {
+        if validated.nonce != account.nonce {
+            return Ok(Some(Rejection::NonceTooHigh { expected: account.nonce }));
+        }
+        if validated.fee > account.balance {
+            return Ok(Some(Rejection::InsufficientBalance { balance: account.balance }));
+        }
+
+        let is_privileged = fees.is_governance(transaction)?;
+        Ok((!is_predictable(transaction, self.finalized_height, is_privileged)).then_some(Rejection::Busy))
     }
 
     /// Returns the reason that the next block would not include a transaction whose nonce is unused.
@@ -251,7 +333,7 @@ impl Checks<'_> {
         if fee < fees.amount && !fees.is_exempt(transaction)? {
             return Ok(Some(Rejection::FeeTooLow { minimum: fees.amount }));
         }
-        if self.is_volume_low && !fees.is_exempt(transaction)? {
+        if self.is_volume_low && !fees.is_governance(transaction)? {
             return Ok(Some(Rejection::VolumeLow));
         }
         Ok(None)

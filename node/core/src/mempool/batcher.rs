@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use super::admission::{Admission, Checks, Validated, Verdict};
 use super::intake::{Intake, Item, ROUND_MAX, Selection};
 use super::key_cache::KeyCache;
+use super::outflow::Condition;
 use super::pending::Doubt;
 use super::pool::{Input, Request, Shared};
 use super::rejection::Rejection;
@@ -227,22 +228,13 @@ impl Batcher {
 
     /// True if this node orders transactions itself, as a validator.
     fn is_ordering(&self) -> bool {
-        *self.shared.role.borrow() == Role::Orders
+        self.shared.role() == Role::Orders
     }
 
     fn admit_round(&mut self, items: Vec<Item>) {
         let transactions: Vec<_> = items.iter().map(|item| item.bytes.clone()).collect();
         let shared = Arc::clone(&self.shared);
-        let checks = Checks {
-            chain: shared.chain,
-            domains: &shared.domains,
-            protocol: *shared.protocol.borrow(),
-            finalized_height: *shared.finalized_height.borrow(),
-            is_volume_low: shared.is_volume_low.load(Ordering::Relaxed),
-            ledger: &shared.ledger,
-            metrics: &shared.metrics,
-        };
-        let verdicts = checks.run(&transactions, &shared.pending, &self.signatures);
+        let verdicts = Checks::of(&shared).run(&transactions, &shared.pending, &self.signatures);
 
         self.sequence(|sequencer, round| {
             for (Item { bytes, trace, answer, route, .. }, verdict) in items.into_iter().zip(verdicts) {
@@ -312,8 +304,36 @@ impl Batcher {
 
     /// Sends the queued transactions that fit into the window.
     fn dequeue(&mut self) {
-        let outgoing = self.shared.pending.lock().dequeue(Instant::now());
-        self.send(outgoing, !self.is_ordering());
+        let relays = !self.is_ordering();
+        let dequeued = self.shared.pending.lock().dequeue(Instant::now(), relays);
+        let outgoing = self.fulfilling(dequeued);
+        self.send(outgoing, relays);
+    }
+
+    /// Returns the dequeued transactions that meet their conditions, and withdraws the others.
+    fn fulfilling(&self, dequeued: Vec<(Outgoing, Condition)>) -> Vec<Outgoing> {
+        if dequeued.iter().all(|(_, condition)| *condition == Condition::None) {
+            return dequeued.into_iter().map(|(outgoing, _)| outgoing).collect();
+        }
+
+        let results = Checks::of(&self.shared).meet_conditions(&dequeued).unwrap_or_else(|error| {
+            tracing::error!(%error, "admission cannot read the ledger");
+            vec![Err(Rejection::Unavailable); dequeued.len()]
+        });
+
+        let mut pending = self.shared.pending.lock();
+        let now = Instant::now();
+        let mut fulfilling = Vec::with_capacity(dequeued.len());
+        for ((outgoing, _), result) in dequeued.into_iter().zip(results) {
+            match result {
+                Err(rejection) => pending.withdraw(outgoing, rejection),
+                Ok(()) if pending.outflow.take_space(outgoing.sender, outgoing.bytes.len(), now) => {
+                    fulfilling.push(outgoing)
+                }
+                Ok(()) => pending.withdraw(outgoing, Rejection::VolumeLow),
+            }
+        }
+        fulfilling
     }
 
     fn send(&mut self, outgoing: Vec<Outgoing>, relays: bool) {

@@ -9,6 +9,7 @@ pub struct TransactionMetrics {
     pub(super) admitted: IntCounter,
     pub(super) rejected: IntCounterVec,
     pending: IntGauge,
+    pub(super) cautious: IntGauge,
     pub(super) cached_keys: IntGauge,
     pub(super) released: IntCounter,
     pub(super) verified_at_once: Histogram,
@@ -33,6 +34,10 @@ impl TransactionMetrics {
             )?,
             pending: registry
                 .gauge("bizra_transaction_pending", "Admitted transactions that are not finalized yet.")?,
+            cautious: registry.gauge(
+                "bizra_transaction_cautious",
+                "1 while this validator limits each sender, because skipped transactions endanger its owner's allowance.",
+            )?,
             cached_keys: registry
                 .gauge("bizra_transaction_cached_keys", "Senders' keys that are cached in decompressed form.")?,
             released: registry.counter(

@@ -17,6 +17,7 @@ use tokio::sync::{oneshot, watch};
 use super::admission::Validated;
 use super::backlog::{Backlog, Occupancy, PerRoute};
 use super::events::{EventSink, Naming};
+use super::outflow::{Condition, Outflow};
 use super::queue::FairQueue;
 use super::rejection::Rejection;
 use super::relaying::Outgoing;
@@ -78,6 +79,7 @@ pub(super) struct PendingSet {
     /// the latency of an idle network.
     probe: Option<(TransactionId, usize)>,
     queue: FairQueue,
+    pub(super) outflow: Outflow,
     /// Transactions that a block skipped as too early, by sender and nonce.
     parked: HashMap<Address, BTreeMap<u64, Outgoing>>,
     doubts: Vec<(TransactionId, Doubt)>,
@@ -100,6 +102,7 @@ impl Default for PendingSet {
             first_weight: PerRoute::default(),
             probe: None,
             queue: FairQueue::default(),
+            outflow: Outflow::default(),
             parked: HashMap::default(),
             doubts: Vec::new(),
             backlog: Backlog::new(Instant::now()),
@@ -163,7 +166,8 @@ impl PendingSet {
         now: Instant,
     ) -> Option<Outgoing> {
         self.insert(validated, sink, now);
-        let must_wait = !self.queue.is_empty() || self.in_window > self.backlog.window(now);
+        let is_unconditional = self.outflow.condition(&validated.sender) == Some(Condition::None);
+        let must_wait = !is_unconditional || !self.queue.is_empty() || self.in_window > self.backlog.window(now);
         if must_wait {
             self.set_in_window(&validated.id, false);
             self.queue.push(outgoing);
@@ -171,20 +175,37 @@ impl PendingSet {
         }
 
         self.queue.charge(validated.sender, validated.weight);
+        self.outflow.guard.note_sent(validated.sender);
         Some(outgoing)
     }
 
-    /// Takes the queued transactions that fit into the window.
-    pub(super) fn dequeue(&mut self, now: Instant) -> Vec<Outgoing> {
+    /// Takes the queued transactions that fit into the window. Unless the node `relays`, they count as in flight, and
+    /// the caller must [withdraw](Self::withdraw) those whose condition fails.
+    pub(super) fn dequeue(&mut self, now: Instant, relays: bool) -> Vec<(Outgoing, Condition)> {
         let window = self.backlog.window(now);
         let room = window.saturating_sub(self.in_window);
         let light_room = (window * LIGHT_WINDOW_FACTOR).saturating_sub(self.in_window);
 
-        let taken = self.queue.take(room, light_room);
-        for outgoing in &taken {
+        let taken = self.queue.take(room, light_room, |sender| {
+            if relays {
+                return Some(Condition::None);
+            }
+            self.outflow.condition(&sender).inspect(|_| self.outflow.guard.note_sent(sender))
+        });
+        for (outgoing, _) in &taken {
             self.set_in_window(&outgoing.id, true);
         }
         taken
+    }
+
+    /// Handles a dequeued transaction that may not enter a batch. One that is too early is parked, and any other is
+    /// compared with the ledger.
+    pub(super) fn withdraw(&mut self, outgoing: Outgoing, rejection: Rejection) {
+        self.outflow.guard.note_lost(outgoing.sender);
+        match rejection {
+            Rejection::NonceTooHigh { .. } => self.park(outgoing),
+            rejection => self.doubt(outgoing.id, Doubt::Drop(rejection)),
+        }
     }
 
     fn set_in_window(&mut self, id: &TransactionId, in_window: bool) {
@@ -254,9 +275,18 @@ impl PendingSet {
             return;
         }
 
-        self.set_in_window(&id, false);
-        let parked = self.parked.entry(sender).or_default();
-        parked.insert(nonce, Outgoing { id, sender, nonce, trace, bytes: bytes.clone() });
+        self.park(Outgoing { id, sender, nonce, trace, bytes: bytes.clone() });
+    }
+
+    /// Keeps a transaction in the window aside until its nonce is next, unless it has a receipt by now.
+    fn park(&mut self, outgoing: Outgoing) {
+        if !self.contains(&outgoing.id) {
+            return;
+        }
+
+        self.set_in_window(&outgoing.id, false);
+        let parked = self.parked.entry(outgoing.sender).or_default();
+        parked.insert(outgoing.nonce, outgoing);
         if parked.len() > PARKED_PER_SENDER_MAX
             && let Some((_, last)) = parked.pop_last()
         {

@@ -22,6 +22,7 @@ use super::events::{EventSink, Naming, StreamEvent, StreamEvents, UNREAD_EVENTS_
 use super::intake::{Origin, Permit, REQUESTS_TRANSACTIONS_MAX};
 use super::key_cache::KeyCache;
 use super::metrics::TransactionMetrics;
+use super::outflow::{self, OwnExecution};
 use super::pending::{FinalityWaiter, Notices, PendingSet};
 use super::rejection::Rejection;
 use super::relaying::{Answer, Outgoing, Role};
@@ -73,12 +74,25 @@ pub(super) struct Shared {
     pub(super) finalized_height: watch::Sender<u64>,
     /// True once the node is stopping.
     is_closed: watch::Sender<bool>,
-    pub(super) role: watch::Receiver<Role>,
+    role: watch::Receiver<Role>,
     pub(super) protocol: watch::Receiver<Protocol>,
     pub(super) is_volume_low: AtomicBool,
+    /// True while the allowance of this validator's owner is negative.
+    is_overdrawn: AtomicBool,
+    is_short_of_space: AtomicBool,
     pub(super) is_aligned: AtomicBool,
     /// Channel to the relay, which forwards to validators.
     pub(super) relay: mpsc::UnboundedSender<Vec<Outgoing>>,
+}
+
+impl Shared {
+    /// What the node does with admitted transactions. Its peers refuse its batches while it is overdrawn (D10).
+    pub(super) fn role(&self) -> Role {
+        match *self.role.borrow() {
+            Role::Orders if self.is_overdrawn.load(Ordering::Relaxed) => Role::Relays,
+            role => role,
+        }
+    }
 }
 
 /// Dependencies of the pool.
@@ -167,6 +181,8 @@ impl TransactionPool {
             role,
             protocol,
             is_volume_low: AtomicBool::new(false),
+            is_overdrawn: AtomicBool::new(false),
+            is_short_of_space: AtomicBool::new(false),
             is_aligned: AtomicBool::new(false),
             relay,
         });
@@ -190,6 +206,19 @@ impl TransactionPool {
     /// members' and approved owners.
     pub fn set_volume_low(&self, is_low: bool) {
         self.shared.is_volume_low.store(is_low, Ordering::Relaxed);
+    }
+
+    /// While set, the validators with free space are no quorum, and each owner may send only a few transactions (D10).
+    /// The volume must also be set low.
+    pub fn set_short_of_space(&self, is_short: bool) {
+        if self.shared.is_short_of_space.swap(is_short, Ordering::Relaxed) != is_short {
+            self.shared.pending.lock().outflow.is_short_of_space = is_short;
+        }
+    }
+
+    /// The last value of [`Self::set_short_of_space`].
+    pub fn is_short_of_space(&self) -> bool {
+        self.shared.is_short_of_space.load(Ordering::Relaxed)
     }
 
     /// While set, batches end at the ticks of the wall clock (T6).
@@ -222,7 +251,7 @@ impl TransactionPool {
     }
 
     fn role(&self) -> Role {
-        if *self.shared.is_closed.borrow() { Role::Refuses } else { *self.shared.role.borrow() }
+        if *self.shared.is_closed.borrow() { Role::Refuses } else { self.shared.role() }
     }
 
     /// Queues a unary request for admission.
@@ -290,12 +319,44 @@ impl TransactionPool {
         self.shared.pending.lock().senders().next(sender, account_nonce)
     }
 
-    /// Relays a payload that consensus may no longer order because the node's key left the validator set.
+    /// Counts the payload of an own batch that an earlier process has left unexecuted as in flight.
+    pub fn on_resumed(&self, payload: &[u8]) {
+        let Ok(payload) = Payload::parse(payload) else { return };
+        let mut pending = self.shared.pending.lock();
+        for sender in outflow::senders(payload) {
+            pending.outflow.guard.note_sent(sender);
+        }
+    }
+
+    /// Reports what a block has done with this validator's own batches, and its owner's allowance after that block. Call
+    /// it once the block's effects can be read, and before [`Self::on_finalized`].
+    pub fn on_own_executed(&self, own: OwnExecution, allowance: i64) {
+        let mut pending = self.shared.pending.lock();
+        pending.outflow.note_executed(own, allowance);
+        self.shared.metrics.cautious.set(pending.outflow.guard.is_cautious().into());
+        drop(pending);
+
+        let is_overdrawn = allowance < 0;
+        if is_overdrawn && !self.shared.is_overdrawn.load(Ordering::Relaxed) {
+            tracing::warn!(allowance, "the owner's allowance is used up; relaying submissions to other validators");
+        }
+        self.shared.is_overdrawn.store(is_overdrawn, Ordering::Relaxed);
+    }
+
+    /// Relays a payload that consensus may no longer order, because the node's key left the validator set or its owner
+    /// is overdrawn.
     pub fn on_returned(&self, payload: &[u8]) {
         let Ok(payload) = Payload::parse(payload) else { return };
-        let outgoing = payload.entries().filter_map(to_outgoing);
+        let outgoing: Vec<Outgoing> = payload.entries().filter_map(to_outgoing).collect();
+
+        let mut pending = self.shared.pending.lock();
+        for Outgoing { sender, .. } in &outgoing {
+            pending.outflow.guard.note_lost(*sender);
+        }
+        drop(pending);
+
         // The receiver is gone if the node is stopping.
-        let _ = self.shared.relay.send(outgoing.collect());
+        let _ = self.shared.relay.send(outgoing);
     }
 
     /// Waits until the effects of the block at this height can be read.

@@ -18,6 +18,8 @@ use crate::mempool::{PayloadVerifier, Relayed};
 use crate::state::{Ledger, LedgerMetrics, Receipt, Skip, Skipped};
 use crate::storage::Database;
 
+#[path = "pool_tests/allowance.rs"]
+mod allowance;
 #[path = "pool_tests/closing.rs"]
 mod closing;
 #[path = "pool_tests/fairness.rs"]

@@ -83,8 +83,14 @@ impl FairQueue {
         *self.usage.entry(sender).or_default() += weight;
     }
 
-    /// Takes transactions until they weigh `room`, and continues up to `light_room` with those of light senders.
-    pub(super) fn take(&mut self, room: usize, light_room: usize) -> Vec<Outgoing> {
+    /// Takes transactions until they weigh `room`, and continues up to `light_room` with those of light senders. A
+    /// sender gets no further turn once `pass` returns `None` for it. Otherwise, that result accompanies its transaction.
+    pub(super) fn take<T>(
+        &mut self,
+        room: usize,
+        light_room: usize,
+        mut pass: impl FnMut(Address) -> Option<T>,
+    ) -> Vec<(Outgoing, T)> {
         // A saturated node asks after every round, and ranking the senders takes time for each of them.
         if room.max(light_room) == 0 {
             return Vec::new();
@@ -105,11 +111,12 @@ impl FairQueue {
                 break;
             }
             let Some(line) = self.waiting.get_mut(&sender) else { break };
-            let Some((_, Waiting { outgoing, .. })) = line.pop_first() else { break };
+            let Some(passed) = pass(sender) else { continue };
+            let (_, Waiting { outgoing, .. }) = line.pop_first().unwrap_or_else(|| unreachable!("no line is empty"));
 
             let weight = bizra_transaction::weight(&outgoing.bytes);
             taken_weight += weight;
-            taken.push(outgoing);
+            taken.push((outgoing, passed));
             self.usage.insert(sender, usage + weight);
 
             match Turn::of(sender, usage + weight, line) {
@@ -145,7 +152,11 @@ mod tests {
     }
 
     fn take(queue: &mut FairQueue, room: usize, light_room: usize) -> Vec<(u8, u64)> {
-        queue.take(room, light_room).iter().map(|outgoing| (outgoing.sender.0[0], outgoing.nonce)).collect()
+        queue
+            .take(room, light_room, |_| Some(()))
+            .iter()
+            .map(|(outgoing, ())| (outgoing.sender.0[0], outgoing.nonce))
+            .collect()
     }
 
     #[test]

@@ -158,10 +158,7 @@ impl Startup<'_> {
         let snapshot_maker = self.start_snapshot_maker(&inbox, &metrics)?;
         let snapshot_service = self.start_snapshot_service(network, upkeep)?;
 
-        // Each callback owns a handle.
         let executed_pool = pool.clone();
-        let returned_pool = pool.clone();
-        let aligned_pool = pool.clone();
         let spans = telemetry.traces.clone();
 
         let setup = ConsensusSetup {
@@ -188,8 +185,7 @@ impl Startup<'_> {
             network: network.clone(),
             events,
             payloads,
-            returned: Box::new(move |payload| returned_pool.on_returned(payload)),
-            aligned: Box::new(move |is_aligned| aligned_pool.set_aligned(is_aligned)),
+            pool: pool.clone(),
             status: telemetry.status.clone(),
             metrics,
         };

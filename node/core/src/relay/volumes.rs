@@ -2,7 +2,8 @@
 //!
 //! Every validator stores the batches of all the others, so rejecting its own clients does not protect a validator. A
 //! validator therefore keeps a relay stream open to each other one, on which that one reports a low volume. It rejects
-//! submissions as soon as the validators with free space are no quorum. A faulty minority cannot cause that.
+//! submissions as soon as the validators with free space are no quorum. A faulty minority cannot cause that. It then
+//! also limits what it accepts from each other validator, so that a hostile one cannot use up the reserve (D10).
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -63,16 +64,21 @@ pub async fn guard_volumes(VolumeGuard { pool, ledger, network, connector, key, 
             reports.entry(key).or_insert_with(|| Report::follow(connector.clone(), peer));
         }
 
-        let is_low = |member: &Key| match reports.get(member) {
-            _ if *member == key => Some(false),
-            report => report.map(|report| report.is_low.load(Ordering::Relaxed)),
+        let is_short_with = |own_is_low: bool| {
+            let is_low = |member: &Key| match reports.get(member) {
+                _ if *member == key => Some(own_is_low),
+                report => report.map(|report| report.is_low.load(Ordering::Relaxed)),
+            };
+            endangers_quorum(powers.iter().map(|(key, power)| (*power, is_low(key))))
         };
-        let others_are_low = endangers_quorum(powers.iter().map(|(key, power)| (*power, is_low(key))));
+        let own_is_low = volume.borrow().is_low;
+        let others_are_low = is_short_with(false);
         if others_are_low && !others_were_low {
             tracing::warn!("the volumes of too many other validators are nearly full; rejecting submissions");
         }
         others_were_low = others_are_low;
-        pool.set_volume_low(others_are_low || volume.borrow().is_low);
+        pool.set_volume_low(others_are_low || own_is_low);
+        pool.set_short_of_space(is_short_with(own_is_low));
     }
 }
 

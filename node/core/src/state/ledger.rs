@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use bizra_chain::Batch;
 use bizra_ledger::{
-    BlockAccounts, BlockEnvironment, BlockOutcome, Executed, Moment, Ordered, RECEIPT_BLOCKS, RECENT_BLOCKS, Receipt,
-    Registry, Report, Skip, Skipped, Sums, ValidatorSetRecord,
+    Allowances, BlockAccounts, BlockEnvironment, BlockOutcome, Executed, Moment, Ordered, RECEIPT_BLOCKS,
+    RECENT_BLOCKS, Receipt, Registry, Report, Skip, Skipped, Sums, ValidatorSetRecord,
 };
 use bizra_proto::capacity::Capacity;
 use bizra_proto::ceremony::Genesis;
@@ -215,6 +215,16 @@ impl Ledger {
         self.registry.policy()
     }
 
+    /// The owners' allowances.
+    pub fn allowances(&self) -> &Allowances {
+        self.registry.allowances()
+    }
+
+    /// The validator set that the last cut-off, restart or genesis determined.
+    pub fn latest_validators(&self) -> Result<&Arc<ValidatorSetRecord>, StorageError> {
+        self.registry.latest()
+    }
+
     /// The capacity in force.
     pub fn capacity(&self) -> Capacity {
         self.registry.capacity()
@@ -274,7 +284,7 @@ impl Ledger {
 
         self.clear_committed()?;
         let restarted = self.begin_restarted(block)?;
-        let transactions = Ordered::of(batches.iter().map(|batch| &batch.payload[..]))?;
+        let transactions = Ordered::of(batches)?;
         let Execution { mut executed, sums, earlier_receipts } = self.run(block, &transactions)?;
         executed.effects.splice(0..0, restarted.map(|effect| (Moment::BeforeTransactions, effect)));
         for Report { owner, failure, .. } in &executed.reports {
@@ -473,7 +483,7 @@ fn with_bytes(
     batches: &[Batch],
 ) -> Vec<Skipped> {
     let skipped = skipped.into_iter().filter_map(|(place, id, reason)| {
-        let Ordered { batch, offset, trace, bytes } = *transactions.get(place)?;
+        let Ordered { batch, offset, trace, bytes, .. } = *transactions.get(place)?;
         let payload = &batches.get(usize::from(batch))?.payload;
         let start = offset as usize;
         let bytes = payload.slice(start..start + bytes.len());

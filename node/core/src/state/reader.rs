@@ -1,7 +1,8 @@
 //! Reads of the ledger as of the last committed block. Cheap to clone; safe from any thread.
 
 use bizra_ledger::{
-    Account, Asset, Domain, EntryKey, Holding, OwnerState, Receipt, StakeTotals, Standing, ValidatorSetRecord,
+    Account, Allowances, Asset, Domain, EntryKey, Holding, OwnerState, Receipt, StakeTotals, Standing,
+    ValidatorSetRecord,
 };
 use bizra_proto::capacity::Capacity;
 use bizra_proto::parameters::Parameters;
@@ -101,6 +102,12 @@ impl LedgerReader {
     pub fn policy(&self) -> Result<Policy, StorageError> {
         let value = self.database.get(Family::State, &EntryKey::single(Domain::Policy).0)?;
         value.map_or(Ok(Policy::default()), |bytes| bizra_ledger::decode_policy(&bytes))
+    }
+
+    /// The owners' allowances.
+    pub fn allowances(&self) -> Result<Allowances, StorageError> {
+        let value = self.database.get(Family::State, &Allowances::key().0)?;
+        value.as_deref().map_or(Ok(Allowances::default()), Allowances::decode)
     }
 
     /// The capacity in force.

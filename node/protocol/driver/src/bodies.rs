@@ -3,7 +3,7 @@
 
 use bizra_chain::{Batch, PublicKey};
 use bizra_simplex::planted::{Bug, planted};
-use bizra_simplex::types::{Digest, Epoch, Height, Millis, Signature, ValidatorIndex, View};
+use bizra_simplex::types::{Digest, Height, Millis, Signature, ValidatorIndex, View};
 use bizra_simplex::{Block, Certificate, Config, Event, Verdict};
 use bytes::Bytes;
 
@@ -36,7 +36,10 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let Config { me: Some(me), validators, .. } = self.core.config() else { return Vec::new() };
 
         let mut unconfirmed = Unconfirmed::default();
-        let may_name = |digest, batch: &Batch| self.availability.may_name(digest, batch, validators, &mut unconfirmed);
+        let may_name = |digest, batch: &Batch| {
+            !self.is_restricted(batch.epoch, batch.origin)
+                && self.availability.may_name(digest, batch, validators, &mut unconfirmed)
+        };
         let chosen = self.data.select(self.now, view, ancestors, may_name);
 
         let request = self.availability.next_request(&unconfirmed, *me);
@@ -74,15 +77,6 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     fn cancel_fetches(&mut self) {
         self.data
             .retain_fetches(self.undecided.values().map(|pending| &pending.block).chain(self.execution.upcoming()));
-    }
-
-    /// D4: drops the bodies that were fetched beyond their origin's quota for blocks that can no longer become final.
-    /// All effects of the core must have been applied, so that the bodies of finalized blocks count as ordered.
-    pub(crate) fn drop_surplus(&mut self) {
-        let unused = self.data.drop_surplus(self.core.unfinalized_blocks());
-        if !unused.is_empty() {
-            self.turn.push_change(Change::Forget(unused));
-        }
     }
 
     /// Checks D3 and V7 against the finalized ancestors, then waits for the block's bodies. The core checks the
@@ -229,7 +223,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// Packs admitted transactions into a batch and broadcasts it once.
     pub(crate) fn add_payload(&mut self, payload: Bytes) {
         let Config { me, epoch, .. } = *self.core.config();
-        let Some(origin) = me.filter(|_| self.settings.fence == Fence::Open) else {
+        let Some(origin) = me.filter(|me| self.settings.fence == Fence::Open && !self.is_restricted(epoch, *me)) else {
             self.turn.return_payload(payload);
             return;
         };
@@ -242,25 +236,6 @@ impl<D: Disk, K: Keys> Driver<D, K> {
 
         self.turn.send(Destination::All, PeerMessage::Batch(batch.clone()));
         self.keep(digest, batch);
-    }
-
-    /// Drops the unordered batches that no block of this epoch may order, and resubmits the payloads of this node's
-    /// own.
-    pub(crate) fn drop_expired_batches(&mut self, epoch: Epoch) {
-        let mut forgotten = self.data.enter(epoch, |author| self.rosters.values().any(|roster| roster.has(*author)));
-        if forgotten.is_empty() {
-            return;
-        }
-
-        let digests = forgotten.iter().map(|(digest, _)| *digest).collect();
-        self.turn.push_change(Change::Forget(digests));
-
-        let own = self.keys.public_key();
-        forgotten.retain(|(_, batch)| own.is_some() && self.author(batch) == own);
-        forgotten.sort_by_key(|(_, batch)| batch.sequence);
-        for (_, batch) in forgotten {
-            self.add_payload(batch.payload);
-        }
     }
 
     /// Announces this node's batches that remain unordered, so that peers that lack them fetch them.

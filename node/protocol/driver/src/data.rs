@@ -12,6 +12,7 @@ use bizra_simplex::types::{Digest, Epoch, Millis, View};
 
 use crate::batch_rates::BatchRates;
 use crate::origin_queues::OriginQueues;
+use crate::ports::Owner;
 use crate::quotas::{Charge, Quotas};
 use crate::selection;
 
@@ -23,6 +24,17 @@ const INVALID_MAX: usize = 4_096;
 
 /// The delay before a missing body is first requested, in milliseconds, because the origin's push may be in flight.
 const FETCH_DELAY: u64 = 30;
+
+/// The delay before a body that was refused is requested again, in milliseconds.
+const REFUSED_FETCH_DELAY: u64 = 250;
+
+/// A stored batch that was dropped because no block lists it any more.
+pub(crate) struct Surplus {
+    pub(crate) digest: Digest,
+    pub(crate) batch: Batch,
+    /// The owner of the leader whose block it was fetched for, or else of its origin.
+    pub(crate) cause: Owner,
+}
 
 /// The availability of a block's bodies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,8 +54,8 @@ pub(crate) struct BatchStore {
     version: u64,
     quotas: Quotas,
     rates: BatchRates,
-    /// The unordered batches that were accepted beyond their origin's quota, because a proposed block lists them.
-    surplus: BTreeSet<Digest>,
+    /// The unordered batches that are kept only while a block lists them, each with its [`Surplus::cause`].
+    surplus: BTreeMap<Digest, Owner>,
     checking: BTreeMap<Digest, Charge>,
     /// The batches in `checking` that wait for a certificate instead of a verdict.
     parked: BTreeMap<Digest, Batch>,
@@ -59,31 +71,32 @@ impl BatchStore {
         self.version
     }
 
-    /// Returns true if this batch is new, and either fits its origin's limits or is needed for one of the `blocks`. A
-    /// block needs no further body once its bodies exceed [`BLOCK_BYTES_MAX`], because it is invalid then.
-    pub(crate) fn wants<'a>(
-        &self,
-        now: Millis,
-        digest: Digest,
-        batch: &Batch,
-        author: PublicKey,
-        mut blocks: impl Iterator<Item = &'a Block>,
-    ) -> bool {
-        if self.knows(digest) {
-            return false;
-        }
-        if self.quotas.allows(Charge::of(batch)) && self.rates.allows(now, author) {
-            return true;
-        }
+    /// Returns true if a new batch fits its origin's quota and its author's rate.
+    pub(crate) fn fits(&self, now: Millis, batch: &Batch, author: PublicKey) -> bool {
+        self.is_within_quota(batch) && self.rates.allows(now, author)
+    }
 
-        let needs = |block: &Block| block.batches.contains(&digest) && self.bytes_of(block) <= BLOCK_BYTES_MAX;
-        self.fetches.contains_key(&digest) && blocks.any(needs)
+    pub(crate) fn is_within_quota(&self, batch: &Batch) -> bool {
+        self.quotas.allows(Charge::of(batch))
+    }
+
+    /// Returns true if the block waits for this body. It needs no further one once its bodies exceed
+    /// [`BLOCK_BYTES_MAX`], because it is invalid then.
+    pub(crate) fn needs(&self, block: &Block, digest: Digest) -> bool {
+        self.fetches.contains_key(&digest) && block.batches.contains(&digest) && self.bytes_of(block) <= BLOCK_BYTES_MAX
     }
 
     /// Counts an unwanted batch that its author sent itself, unless it is a copy.
     pub(crate) fn note_dropped(&mut self, now: Millis, digest: Digest, author: PublicKey) {
         if !self.knows(digest) {
             self.rates.note_dropped(now, author);
+        }
+    }
+
+    /// Delays the next request for a body that was refused, which would otherwise be sent at once.
+    pub(crate) fn postpone_fetch(&mut self, now: Millis, digest: Digest) {
+        if let Some(due) = self.fetches.get_mut(&digest) {
+            *due = now.plus(REFUSED_FETCH_DELAY);
         }
     }
 
@@ -102,9 +115,6 @@ impl BatchStore {
     pub(crate) fn start_check(&mut self, now: Millis, digest: Digest, batch: &Batch, author: PublicKey) {
         let charge = Charge::of(batch);
         if self.checking.insert(digest, charge).is_none() {
-            if !self.quotas.allows(charge) {
-                self.surplus.insert(digest);
-            }
             self.quotas.charge(charge);
             self.rates.charge(now, author);
         }
@@ -184,6 +194,10 @@ impl BatchStore {
         true
     }
 
+    pub(crate) fn held(&self) -> impl Iterator<Item = &Batch> {
+        self.held.values()
+    }
+
     pub(crate) fn get(&self, digest: Digest) -> Option<&Batch> {
         self.held.get(&digest)
     }
@@ -260,23 +274,28 @@ impl BatchStore {
         }
     }
 
-    /// Removes the batches beyond their origin's quota that none of the unfinalized `blocks` lists, and returns those
-    /// that are stored.
-    pub(crate) fn drop_surplus<'a>(&mut self, blocks: impl Iterator<Item = &'a Block>) -> Vec<Digest> {
+    /// Keeps a batch only while a block lists it. The first cause stays.
+    pub(crate) fn mark_surplus(&mut self, digest: Digest, cause: Owner) {
+        self.surplus.entry(digest).or_insert(cause);
+    }
+
+    /// Removes the surplus batches that none of the unfinalized `blocks` lists, and returns those that are stored.
+    pub(crate) fn drop_surplus<'a>(&mut self, blocks: impl Iterator<Item = &'a Block>) -> Vec<Surplus> {
         if self.surplus.is_empty() {
             return Vec::new();
         }
 
         let listed = ordered_by(blocks);
-        let unused: Vec<Digest> = self.surplus.iter().filter(|digest| !listed.contains(digest)).copied().collect();
+        let mut unused = self.surplus.clone();
+        unused.retain(|digest, _| !listed.contains(digest));
 
         let mut stored = Vec::new();
-        for digest in unused {
+        for (digest, cause) in unused {
             if self.unpark(digest).is_some() {
                 self.discard(digest);
             }
-            if self.forget(digest).is_some() {
-                stored.push(digest);
+            if let Some(batch) = self.forget(digest) {
+                stored.push(Surplus { digest, batch, cause });
             }
         }
         self.version += stored.len() as u64;
@@ -349,7 +368,7 @@ mod tests {
     fn accepted(data: &mut BatchStore, now: u64, epoch: u64, count: u64) -> usize {
         let mut accepted = 0;
         for (digest, batch) in (0..count).map(|sequence| tiny_batch(epoch, sequence)) {
-            if data.wants(Millis(now), digest, &batch, AUTHOR, [].iter()) {
+            if data.fits(Millis(now), &batch, AUTHOR) {
                 data.start_check(Millis(now), digest, &batch, AUTHOR);
                 data.discard(digest);
                 accepted += 1;
@@ -367,8 +386,8 @@ mod tests {
         assert_eq!(accepted(&mut data, 1_000, 3, 4_000), 200);
         data.enter(Epoch(4), |_| true);
         assert_eq!(accepted(&mut data, 2_000, 4, 4_000), 200);
-        let (digest, batch) = tiny_batch(4, 0);
-        assert!(data.wants(Millis(2_000), digest, &batch, PublicKey([2; 32]), [].iter()), "another author");
+        let (_, batch) = tiny_batch(4, 0);
+        assert!(data.fits(Millis(2_000), &batch, PublicKey([2; 32])), "another author");
     }
 
     #[test]
@@ -390,7 +409,7 @@ mod tests {
         accepted(&mut data, 0, 3, 4_000);
         let block = Block { epoch: Epoch(3), batches: vec![digest], ..Block::genesis(Digest::default(), 0) };
         assert_eq!(data.examine(Millis(0), &block), Bodies::Missing);
-        assert!(data.wants(Millis(0), digest, &batch, AUTHOR, [block].iter()));
+        assert!(data.needs(&block, digest));
         data.start_check(Millis(0), digest, &batch, AUTHOR);
         assert_eq!(accepted(&mut data, 1_000, 3, 4_000), 199);
     }

@@ -35,6 +35,7 @@ use crate::pacing::{LoadInputs, Pacing};
 use crate::peers::HintWindow;
 use crate::ports::{Change, Disk, DiskError, Keys};
 use crate::requests::Requests;
+use crate::restrictions::Restrictions;
 use crate::roster::Roster;
 use crate::signer::Signer;
 use crate::signing_record::{BlockWrite, RecordError, SigningRecord};
@@ -161,7 +162,8 @@ pub struct Output {
     pub execute: Vec<Executable>,
     /// When the next [`Input::Tick`] is due.
     pub wake: Option<Millis>,
-    /// Payloads that this node may no longer submit, because its key has left the validator set or the node is fenced.
+    /// Payloads that this node may no longer submit, because its key has left the validator set, the node is fenced, or
+    /// its owner is overdrawn (D10).
     pub returned: Vec<Bytes>,
     /// Conflicting votes of one validator, reported once for each key and epoch.
     pub evidence: Vec<(SignedVote, SignedVote)>,
@@ -233,6 +235,7 @@ pub struct Driver<D, K> {
     pub(crate) alignment: Alignment,
     pub(crate) data: BatchStore,
     pub(crate) availability: Availability,
+    pub(crate) restrictions: Restrictions,
     /// Messages and batches of the next epoch, by sender.
     pub(crate) early: BTreeMap<NodeIndex, NextEpochBuffer>,
     /// The rate limit of each peer's hints.
@@ -289,6 +292,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             pacing: Pacing::default(),
             data: BatchStore::default(),
             availability: Availability::default(),
+            restrictions: Restrictions::default(),
             early: BTreeMap::new(),
             hinted: BTreeMap::new(),
             undecided: BTreeMap::new(),
@@ -304,6 +308,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         };
 
         driver.stop_if_signed_elsewhere()?;
+        driver.restrictions.update(now, Height(0), driver.disk.overdrawn());
         driver.restore_batches(recovered.batches)?;
         driver.forget_old_evidence();
 
@@ -397,7 +402,10 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             Input::Holder(node, key) => self.note_holder(node, key),
             Input::Payload(payload) => self.add_payload(payload),
             Input::BatchVerified(digest, batch, valid) => self.batch_verified(digest, batch, valid)?,
-            Input::Executed(height) => self.execution.note_executed(height, &mut self.data),
+            Input::Executed(height) => {
+                self.execution.note_executed(height, &mut self.data);
+                self.restrictions.update(self.now, height, self.disk.overdrawn());
+            }
             Input::Sealed(height) => self.execution.note_sealed(self.now, &self.disk, height)?,
         }
         Ok(())

@@ -81,7 +81,8 @@ pub(crate) fn rosters<D: Disk, K: Keys>(
         let Some((members, version)) = disk.validators(Epoch(number))?.zip(disk.version(Epoch(number))?) else {
             return Ok(None);
         };
-        rosters.insert(Epoch(number), Roster::new(members, version, &settings.nodes, keys.public_key())?);
+        let Some(owners) = disk.owners(Epoch(number))? else { return Ok(None) };
+        rosters.insert(Epoch(number), Roster::new(members, owners, version, &settings.nodes, keys.public_key())?);
     }
     Ok(Some(rosters))
 }

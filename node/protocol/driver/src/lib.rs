@@ -52,6 +52,8 @@
 //! * **D5** (`verification`) The handler of [`Output::verify`] checks transaction signatures, once for each batch. A
 //!   full node may rely on a certificate instead ([`Verification`]).
 //! * **D6** (`selection`) A leader divides its block among the origins in equal shares.
+//! * **D10** (`acceptance`, `restrictions`) The batches of an owner that is overdrawn, or that has caused too many dropped
+//!   ones, are accepted only for a block. While the volumes are nearly full, each owner has a small daily limit.
 //!
 //! ## Headers, epochs and versions
 //! * **H1**, **E1** (`epochs`, `execution`) Before a vote, the header's state, next validators, next version and
@@ -94,6 +96,7 @@
 //! | `RANGE_BLOCKS_MAX`, `RANGE_INTERVAL` | Cheap requests with expensive responses |
 //! | One highest vote for each key, one equivocation for each key and epoch | Unbounded signing by a validator |
 
+mod acceptance;
 mod alignment;
 mod availability;
 mod batch_rates;
@@ -117,6 +120,7 @@ mod proposing;
 mod pushes;
 mod quotas;
 mod requests;
+mod restrictions;
 mod roster;
 pub mod scheduler;
 mod selection;
@@ -136,7 +140,8 @@ pub use driver::{
     Destination, Driver, Fence, Halt, Input, NodeIndex, Output, Settings, Signing, Unverified, Verification,
 };
 pub use execution::{Executable, UNSEALED_BLOCKS_MAX};
-pub use ports::{Change, Disk, DiskError, Keys, Recovered};
+pub use ports::{Change, Disk, DiskError, Keys, Owner, Recovered};
 pub use quotas::{UNORDERED_BATCHES_PER_ORIGIN_MAX, UNORDERED_BYTES_PER_ORIGIN_MAX};
+pub use restrictions::{DROPPED_BYTES_PER_DAY, DailyLimit, RESERVE_BYTES_PER_DAY};
 pub use startup::stamp;
 pub use versions::Versions;

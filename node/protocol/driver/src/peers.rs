@@ -48,14 +48,14 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         };
 
         let digest = self.digest_of(&batch);
-        let waiting = self.undecided.values().map(|pending| &pending.block).chain(self.execution.queue());
-        if !self.data.wants(self.now, digest, &batch, origin, waiting) {
+        let Some(acceptance) = self.acceptance(digest, &batch, origin) else {
             // The signature is unchecked, so only the connection shows who is flooding.
             if self.is_origin(from, &batch) {
                 self.data.note_dropped(self.now, digest, origin);
             }
+            self.data.postpone_fetch(self.now, digest);
             return Ok(self.note_batch(from, digest, &batch)?);
-        }
+        };
 
         let is_signed =
             planted(Bug::BatchSignatureUnchecked) || self.keys.verify(&[(origin, digest.0.to_vec(), batch.signature)]);
@@ -66,8 +66,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
 
         // If a finalized block orders the batch, a quorum has verified these exact bytes.
         if !self.keep_ordered(digest, &batch)? && self.is_orderable(digest, &batch)? {
-            self.data.start_check(self.now, digest, &batch, origin);
-            self.verify_or_park(digest, batch);
+            self.accept(digest, batch, origin, acceptance);
         }
         Ok(())
     }

@@ -23,6 +23,10 @@ pub enum DiskError {
     Restart(String),
 }
 
+/// The address of the account that owns a validator. It stays the same when the validator's key changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Owner(pub [u8; 32]);
+
 /// One change to the database. A turn's changes are applied atomically.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
@@ -94,6 +98,12 @@ pub trait Disk {
     /// first epoch after a restart, they come from the restart document (E6), once its block is executed and the
     /// document's claims about it are verified.
     fn validators(&self, epoch: Epoch) -> Result<Option<Vec<Member>>, DiskError>;
+
+    /// Returns the owners of an epoch's validators, in the same order. It is `None` whenever [`Disk::validators`] is.
+    fn owners(&self, epoch: Epoch) -> Result<Option<Vec<Owner>>, DiskError>;
+
+    /// Returns the owners whose allowance is negative in the executed state (D8).
+    fn overdrawn(&self) -> Vec<Owner>;
 
     /// Returns the cut-off of an epoch (E1, E9), which is the height that chose the next epoch's validators. It must be
     /// known once that height is sealed, because a validator concludes from `None` that the epoch continues.

@@ -7,7 +7,7 @@ use bizra_simplex::types::ValidatorIndex;
 use bizra_simplex::{ValidatorSet, Version};
 
 use crate::driver::NodeIndex;
-use crate::ports::DiskError;
+use crate::ports::{DiskError, Owner};
 
 /// The validators of one epoch.
 #[derive(Clone, Debug)]
@@ -16,6 +16,7 @@ pub(crate) struct Roster {
     /// The epoch's protocol version.
     pub(crate) version: Version,
     members: Vec<Member>,
+    owners: Vec<Owner>,
     nodes: Vec<Option<NodeIndex>>,
     pub(crate) me: Option<ValidatorIndex>,
 }
@@ -24,13 +25,15 @@ impl Roster {
     /// `nodes` are the peers whose keys are known, `own` is this node's key if it has one.
     pub(crate) fn new(
         members: Vec<Member>,
+        owners: Vec<Owner>,
         version: Version,
         nodes: &BTreeMap<PublicKey, NodeIndex>,
         own: Option<PublicKey>,
     ) -> Result<Self, DiskError> {
+        assert_eq!(members.len(), owners.len(), "every validator has an owner");
         let set = validator_set(&members)
             .map_err(|error| DiskError::Corrupt(format!("the stored validators do not form a valid set: {error}")))?;
-        let mut roster = Self { set, version, nodes: Vec::new(), me: None, members };
+        let mut roster = Self { set, version, nodes: Vec::new(), me: None, members, owners };
         roster.me = own.and_then(|own| roster.index(own));
         roster.locate(nodes);
         Ok(roster)
@@ -44,6 +47,16 @@ impl Roster {
     /// The key of a validator.
     pub(crate) fn key(&self, index: ValidatorIndex) -> Option<PublicKey> {
         self.members.get(usize::from(index.0)).map(|member| member.key)
+    }
+
+    /// The owner of a validator.
+    pub(crate) fn owner(&self, index: ValidatorIndex) -> Option<Owner> {
+        self.owners.get(usize::from(index.0)).copied()
+    }
+
+    /// The owners of all validators.
+    pub(crate) fn owners(&self) -> impl Iterator<Item = Owner> {
+        self.owners.iter().copied()
     }
 
     /// The validator with this key.

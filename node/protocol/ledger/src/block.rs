@@ -5,7 +5,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bizra_simplex::types::{Digest, Epoch, Height};
+use bizra_chain::Batch;
+use bizra_simplex::block::CHECKPOINT_INTERVAL;
+use bizra_simplex::planted::{Bug, planted};
+use bizra_simplex::types::{Digest, Epoch, Height, ValidatorIndex};
 use bizra_simplex::{Block, Protocol, Rules, Version};
 use bizra_transaction::{AnyAction, AnyTransaction, Terms, TraceId, Transaction, TransactionId, Verify};
 use bytes::Bytes;
@@ -70,11 +73,29 @@ impl BlockEnvironment<'_> {
     }
 }
 
+/// The validator that has signed a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Origin {
+    /// The batch's epoch.
+    pub epoch: Epoch,
+    /// The validator's index in that epoch.
+    pub index: ValidatorIndex,
+}
+
+impl Origin {
+    /// The origin of a batch.
+    pub fn of(batch: &Batch) -> Self {
+        Self { epoch: batch.epoch, index: batch.origin }
+    }
+}
+
 /// A transaction at its position in a block.
 #[derive(Clone, Copy, Debug)]
 pub struct Ordered<'a> {
     /// Position of its batch in the block.
     pub batch: u16,
+    /// The origin of that batch.
+    pub origin: Origin,
     /// Offset of the transaction in the batch's payload.
     pub offset: u32,
     /// Trace ID under which it was submitted.
@@ -84,15 +105,16 @@ pub struct Ordered<'a> {
 }
 
 impl<'a> Ordered<'a> {
-    /// Lists the transactions in a finalized block's payloads, in block order.
-    pub fn of(payloads: impl Iterator<Item = &'a [u8]>) -> Result<Vec<Self>, StorageError> {
+    /// Lists the transactions in a finalized block's batches, in block order.
+    pub fn of(batches: &'a [Batch]) -> Result<Vec<Self>, StorageError> {
         let mut ordered = Vec::new();
-        for (batch, payload) in (0..).zip(payloads) {
-            let payload = Payload::parse(payload).map_err(|error| invalid(&error))?;
+        for (position, batch) in (0..).zip(batches) {
+            let payload = Payload::parse(&batch.payload).map_err(|error| invalid(&error))?;
             ordered.reserve(payload.count());
             let entries = payload.entries();
             ordered.extend(entries.map(|entry| Self {
-                batch,
+                batch: position,
+                origin: Origin::of(batch),
                 offset: entry.offset,
                 trace: entry.trace,
                 bytes: entry.transaction,
@@ -192,7 +214,14 @@ pub fn execute<S: State>(
         reports: Vec::new(),
     };
     executed.apply_reports(block, &mut context)?;
+    let allowances_before = context.registry.allowances.clone();
     executed.apply_transactions(transactions, &steps, ids, known, &mut context)?;
+    if !rules.legacy.lacks_allowances {
+        executed.settle_allowances(transactions, &steps, &mut context);
+    }
+    if context.registry.allowances != allowances_before {
+        context.registry.allowances.write(context.turn.entries)?;
+    }
 
     executed.account_count = context.account_count(&executed.accounts);
     if let Some(count) = executed.account_count
@@ -262,6 +291,12 @@ impl Executed {
             };
 
             let index = self.receipts.len() as u32;
+            let failed_action = match context.effects[..] {
+                [.., Effect::ActionFailed { action }] => Some(action),
+                _ => None,
+            };
+            self.effects.extend(context.effects.drain(..).map(|effect| (Moment::With(index), effect)));
+
             if let StepAction::Operation(_, operation) = &step.action {
                 // The notes are taken after a failure too, so that the next operation starts without any.
                 let notes = std::mem::take(context.turn.notes);
@@ -272,16 +307,31 @@ impl Executed {
                 }
             }
 
-            let failed_action = match context.effects[..] {
-                [Effect::ActionFailed { action }] => Some(action),
-                _ => None,
-            };
-            self.effects.extend(context.effects.drain(..).map(|effect| (Moment::With(index), effect)));
-
             let trace = transactions.get(position).map_or_default(|transaction| transaction.trace);
             self.receipts.push((Receipt { id, height, index, failure, failed_action, trace }, position));
         }
         Ok(())
+    }
+
+    /// D8: charges each skipped transaction to its origin's owner, and then restores the allowances.
+    fn settle_allowances<E>(
+        &self,
+        transactions: &[Ordered<'_>],
+        steps: &[Step],
+        context: &mut ExecutionContext<'_, E>,
+    ) {
+        for (position, ..) in &self.skipped {
+            let Origin { epoch, index } = transactions[*position].origin;
+            // Test ledgers may have no validators.
+            if let Some(owner) = context.registry.owner_of(epoch.0, index.0) {
+                context.registry.allowances.charge_skipped(owner);
+            }
+        }
+
+        let parties_of = |step: &Step| if planted(Bug::PartiesNotRefunded) { 1 } else { step.parties() };
+        let parties: u64 = self.receipts.iter().map(|(_, position)| parties_of(&steps[*position])).sum();
+        let is_checkpoint = context.turn.height.is_multiple_of(CHECKPOINT_INTERVAL);
+        context.registry.allowances.restore(parties + u64::from(is_checkpoint));
     }
 }
 

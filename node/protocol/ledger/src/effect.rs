@@ -24,12 +24,17 @@ pub enum Moment {
 /// A change that cannot be derived from the transactions alone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
+    /// The transaction paid less than the fee that it signed (A9). It precedes the other effects.
+    FeePaid {
+        /// Base units, without the charge for entries.
+        amount: u64,
+    },
     /// An atomic transaction failed.
     ActionFailed {
         /// Index of the action that failed.
         action: u8,
     },
-    /// The transaction's sender paid the fee pool for new state entries. It precedes the other effects.
+    /// The transaction's sender paid the fee pool for new state entries. It precedes the actions' effects.
     EntriesCharged {
         /// Base units, above 0.
         amount: u64,

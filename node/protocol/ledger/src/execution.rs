@@ -2,16 +2,17 @@
 //! registry.
 //!
 //! A transaction is *included* if all of the following conditions hold. An included transaction consumes its nonce and
-//! pays its fee, whether or not it succeeds. Any other transaction is skipped without effect ([`Skip`]), so a later
+//! pays a [fee](crate::fee), whether or not it succeeds. Any other transaction is skipped without effect ([`Skip`]), so a later
 //! block may still include it.
 //! 1. The block's height is not above the expiry height.
 //! 2. The nonce equals the sender's nonce.
 //! 3. Enough of the sender's keys have signed, and a transaction in format 2 names this chain's genesis. Anybody can
 //!    sign a transaction that names another sender, so it must not cost that sender anything.
-//! 4. The sender can pay the fee.
+//! 4. The sender can pay the minimum fee.
 //! 5. The sender has a balance, a nonce, a stake or a validator, and its address is not of small order. This prevents a
 //!    fresh key from filling the log for free.
-//! 6. The fee is at least the chain's minimum, unless the transaction is exempt.
+//! 6. The fee is at least the chain's minimum, unless the transaction is exempt and its owner has the
+//!    [allowance](crate::allowance) for that.
 //! 7. The block has the proof checks left that the transaction needs.
 //!
 //! An included transaction fails if the sender cannot pay the amount, if it transfers the sender's last base unit to
@@ -27,6 +28,7 @@ use crate::accounts::{Account, BlockAccounts, Slot};
 use crate::atomic;
 use crate::effect::Effect;
 use crate::failure::Failure;
+use crate::fee::{FeeMeter, fee_due};
 use crate::stored::StorageError;
 use crate::validator::{Domain, Entries, EntryKey, OperationContext, OperationError, Registry, StakeTotals};
 use bizra_proto::capacity::Capacity;
@@ -41,7 +43,7 @@ pub struct Step {
     pub sender: Slot,
     /// Its nonce.
     pub nonce: u64,
-    /// Base units.
+    /// The fee that it has signed, in base units.
     pub fee: u64,
     /// Highest block that may include the transaction.
     pub expiry_height: u64,
@@ -56,15 +58,32 @@ impl Step {
         self.envelope.as_ref().map_or(std::slice::from_ref(sender), |envelope| &envelope.signers)
     }
 
+    /// The sender of an operation or a ballot.
+    fn owner(&self) -> Option<Address> {
+        match self.action {
+            StepAction::Transfer { .. } | StepAction::Atomic(..) => None,
+            StepAction::Operation(owner, _) | StepAction::Ballot(owner, _) => Some(owner),
+        }
+    }
+
     /// True if the sender has used the nonce.
     pub fn is_used(&self, accounts: &BlockAccounts) -> bool {
         self.nonce < accounts.get(self.sender).nonce
     }
 
-    /// Returns the sender's account without the nonce and the fee, which the caller has checked.
-    pub(crate) fn charged_sender(&self, accounts: &BlockAccounts) -> Result<Account, StorageError> {
+    /// The number of accounts whose balance or keys the transaction may lower or replace: the sender and the other parties.
+    pub(crate) fn parties(&self) -> u64 {
+        let StepAction::Atomic(sender, actions) = &self.action else { return 1 };
+        let is_new = |(index, action): &(usize, &PartyAction)| {
+            action.party != *sender && actions[..*index].iter().all(|earlier| earlier.party != action.party)
+        };
+        1 + actions.iter().enumerate().filter(is_new).count() as u64
+    }
+
+    /// Returns the sender's account without the nonce and this fee, which the caller has checked.
+    pub(crate) fn charged_sender(&self, fee: u64, accounts: &BlockAccounts) -> Result<Account, StorageError> {
         let mut sender = accounts.get(self.sender);
-        sender.balance = sender.balance.checked_sub(self.fee).ok_or_else(supply_exceeded)?;
+        sender.balance = sender.balance.checked_sub(fee).ok_or_else(supply_exceeded)?;
         sender.nonce = sender.nonce.checked_add(1).ok_or_else(supply_exceeded)?;
         Ok(sender)
     }
@@ -135,7 +154,7 @@ pub struct ExecutionContext<'a, E> {
     pub accounts_before: Option<u64>,
     /// The rest of the context of an operation.
     pub turn: OperationContext<'a, E>,
-    /// The effects of the last transfer or atomic transaction, which the caller takes.
+    /// The fee and the effects of the last transaction, which the caller takes.
     pub effects: Vec<Effect>,
 }
 
@@ -143,6 +162,11 @@ impl<E> ExecutionContext<'_, E> {
     /// The current number of accounts, under rules that limit it.
     pub(crate) fn account_count(&self, accounts: &BlockAccounts) -> Option<u64> {
         self.accounts_before.map(|before| before.saturating_add_signed(accounts.growth()))
+    }
+
+    /// Returns what a transaction pays for its inclusion.
+    fn fee_due(&self, step: &Step) -> u64 {
+        fee_due(step.fee, self.registry.policy().minimum_fee, self.turn.rules)
     }
 
     /// Adds base units to the fee pool.
@@ -177,8 +201,10 @@ pub fn apply<E: Entries>(
         return Ok(Verdict::Skipped(reason));
     }
 
-    let mut sender = step.charged_sender(accounts)?;
-    let failure = perform_action(step, sender, accounts, context)?;
+    let due = context.fee_due(step);
+    let mut sender = step.charged_sender(due, accounts)?;
+    let mut meter = FeeMeter::new(step.fee, due);
+    let failure = perform_action(step, sender, &mut meter, accounts, context)?;
     if failure == Some(Failure::BlockBusy) && !context.turn.rules.legacy.pools_proof_checks {
         return Ok(Verdict::Skipped(Skip::Busy));
     }
@@ -191,7 +217,19 @@ pub fn apply<E: Entries>(
         accounts.set(step.sender, sender);
     }
 
-    context.collect(step.fee)?;
+    let paid = if failure.is_some() { due } else { meter.paid() };
+    context.collect(paid)?;
+    if paid != step.fee {
+        context.effects.insert(0, Effect::FeePaid { amount: paid });
+    }
+
+    let is_below_minimum = paid < context.registry.policy().minimum_fee;
+    if is_below_minimum
+        && let Some(owner) = step.owner()
+        && !context.turn.rules.legacy.lacks_allowances
+    {
+        context.registry.allowances.charge_exemption(owner);
+    }
     Ok(failure.map_or(Verdict::Applied, Verdict::Failed))
 }
 
@@ -218,7 +256,7 @@ fn reason_to_skip<E: Entries>(
     if !is_signed_by_sender(step, accounts, turn)? {
         return Ok(Some(Skip::Unauthorized));
     }
-    if step.fee > sender.balance {
+    if context.fee_due(step) > sender.balance {
         return Ok(Some(Skip::Unpaid));
     }
     if !may_send(accounts.address(step.sender), &sender, turn)? {
@@ -251,12 +289,8 @@ pub(crate) fn is_signed_by_sender<E: Entries>(
 
 /// True if the minimum fee does not apply.
 fn is_exempt(step: &Step, registry: &Registry) -> bool {
-    match step.action {
-        StepAction::Transfer { .. } | StepAction::Atomic(..) => planted(Bug::MinimumFeeUnchecked),
-        StepAction::Operation(owner, _) | StepAction::Ballot(owner, _) => {
-            FeeClass::Governance.is_exempt(registry.owner_status(owner))
-        }
-    }
+    let Some(owner) = step.owner() else { return planted(Bug::MinimumFeeUnchecked) };
+    FeeClass::Governance.is_exempt(registry.owner_status(owner)) && registry.allowances.covers_exemption(owner)
 }
 
 /// True if the ledger knows the sender and only a key holder can sign for it. The owner of a genesis validator may have
@@ -287,13 +321,14 @@ fn may_send<E: Entries>(
 pub(crate) fn perform_action<E: Entries>(
     step: &Step,
     mut sender: Account,
+    meter: &mut FeeMeter,
     accounts: &mut BlockAccounts,
     context: &mut ExecutionContext<'_, E>,
 ) -> Result<Option<Failure>, StorageError> {
     let ExecutionContext { money, registry, turn, .. } = context;
     let result = match &step.action {
         StepAction::Transfer { recipient, amount } => {
-            return transfer(step, sender, *recipient, *amount, accounts, context);
+            return transfer(step, sender, *recipient, *amount, meter, accounts, context);
         }
         StepAction::Operation(owner, operation) => {
             registry.execute(operation, *owner, &mut sender.balance, money, turn)
@@ -303,7 +338,7 @@ pub(crate) fn perform_action<E: Entries>(
             registry.vote(ballot, capacity, *owner, turn.entries)
         }
         StepAction::Atomic(address, actions) => {
-            return atomic::perform(step, actions, *address, sender, accounts, context);
+            return atomic::perform(step, actions, *address, sender, meter, accounts, context);
         }
     };
     if let Err(error) = result {
@@ -320,6 +355,7 @@ fn transfer<E: Entries>(
     mut sender: Account,
     recipient: Slot,
     amount: u64,
+    meter: &mut FeeMeter,
     accounts: &mut BlockAccounts,
     context: &mut ExecutionContext<'_, E>,
 ) -> Result<Option<Failure>, StorageError> {
@@ -327,13 +363,18 @@ fn transfer<E: Entries>(
         return Ok(Some(Failure::InsufficientBalance));
     };
     let empties_sender = remaining == 0 && amount > 0 && recipient != step.sender;
-    if empties_sender && step.fee == 0 && !context.turn.rules.legacy.empties_for_free {
-        return Ok(Some(Failure::FeeRequired));
-    }
     sender.balance = remaining;
+    if empties_sender
+        && !context.turn.rules.legacy.empties_for_free
+        && let Err(failure) = meter.count_emptied(&mut sender.balance)
+    {
+        return Ok(Some(failure));
+    }
 
     let opens_account = amount > 0 && accounts.get(recipient) == Account::default();
-    if opens_account && let Err(error) = open_account(step.sender, recipient, &mut sender.balance, accounts, context) {
+    if opens_account
+        && let Err(error) = open_account(step.sender, recipient, &mut sender.balance, meter, accounts, context)
+    {
         return error.into_failure().map(Some);
     }
     accounts.set(step.sender, sender);
@@ -350,6 +391,7 @@ fn open_account<E: Entries>(
     sender: Slot,
     recipient: Slot,
     balance: &mut u64,
+    meter: &mut FeeMeter,
     accounts: &BlockAccounts,
     context: &mut ExecutionContext<'_, E>,
 ) -> Result<(), OperationError> {
@@ -361,7 +403,9 @@ fn open_account<E: Entries>(
         Growth { sender, purpose: Purpose::Account(recipient), units: 1, count_after: count.saturating_add(1) };
     let reserve = growth.admit(context.registry, context.turn.rules, |key| context.turn.entries.get(key))?;
 
-    let charge = context.registry.capacity().account_charge();
+    let capacity = context.registry.capacity();
+    meter.count_entries(1, capacity, context.turn.rules)?;
+    let charge = capacity.account_charge();
     *balance = balance.checked_sub(charge).ok_or(Failure::EntryChargeUnpaid)?;
     if let Some((key, used)) = reserve {
         context.turn.entries.set(key, Some(used))?;

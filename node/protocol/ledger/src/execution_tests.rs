@@ -29,6 +29,7 @@ struct World {
     fees: u64,
     protocol: Protocol,
     policy: Policy,
+    capacity: Capacity,
     staked: Option<u8>,
     accounts_before: Option<u64>,
 }
@@ -39,7 +40,16 @@ fn world(protocol: Protocol, balances: &[u64]) -> World {
     for (&slot, &balance) in slots.iter().zip(balances) {
         accounts.set(slot, Account { balance, ..Account::default() });
     }
-    World { accounts, slots, fees: 0, protocol, policy: Policy::default(), staked: None, accounts_before: None }
+    World {
+        accounts,
+        slots,
+        fees: 0,
+        protocol,
+        policy: Policy::default(),
+        capacity: Capacity::DEFAULT,
+        staked: None,
+        accounts_before: None,
+    }
 }
 
 impl World {
@@ -53,6 +63,7 @@ impl World {
         let step = Step { sender, nonce, fee, expiry_height: 200_000, action, envelope: None };
         let mut registry =
             Registry::genesis(Vec::new(), Parameters::default(), self.policy, &mut Staked(None)).unwrap();
+        registry.set_capacity(self.capacity, &mut Staked(None)).unwrap();
         let turn = OperationContext {
             rules: self.protocol.rules(),
             entries: &mut Staked(self.staked),
@@ -92,6 +103,7 @@ impl World {
 fn a_transfer_moves_amount_and_fee_and_raises_the_nonce() {
     for protocol in Protocol::ALL {
         let mut world = world(protocol, &[10, 0]);
+        world.policy.minimum_fee = 1;
         assert_eq!(world.run(0, 1, 0, 1, 5), Verdict::Applied);
         assert_eq!((world.account(0), world.account(1), world.fees), ((4, 1), (5, 0), 1));
     }
@@ -179,6 +191,37 @@ fn paying_oneself_costs_the_fee_only() {
     let mut world = world(Protocol::V3, &[10]);
     assert_eq!(world.run(0, 0, 0, 2, 8), Verdict::Applied);
     assert_eq!(world.account(0), (8, 1));
+}
+
+#[test]
+fn a_transaction_pays_the_minimum_fee_whatever_more_it_has_signed() {
+    let mut world = world(Protocol::LATEST, &[10, 0]);
+    world.policy.minimum_fee = 2;
+    assert_eq!(world.run(0, 1, 0, u64::MAX, 5), Verdict::Applied);
+    assert_eq!(world.run(0, 1, 1, u64::MAX, 5), Verdict::Failed(Failure::InsufficientBalance));
+    assert_eq!(world.run(0, 1, 2, u64::MAX, 0), Verdict::Skipped(Skip::Unpaid));
+    assert_eq!((world.account(0), world.fees), ((1, 2), 4));
+}
+
+#[test]
+fn a_raised_price_fails_a_payment_unless_its_fee_covers_it() {
+    let mut world = world(Protocol::LATEST, &[1_000, 0]);
+    world.policy.minimum_fee = 1;
+    world.capacity.entry_price = 100.try_into().unwrap();
+    world.accounts_before = Some(1);
+    assert_eq!(world.run(0, 1, 0, 99, 250), Verdict::Failed(Failure::EntryChargeUnpaid));
+    assert_eq!(world.account(0), (999, 1));
+    assert_eq!(world.run(0, 1, 1, 100, 250), Verdict::Applied);
+    assert_eq!(world.account(0), (649, 2));
+}
+
+#[test]
+fn a_fee_that_is_only_signed_does_not_pay_for_the_last_unit() {
+    let mut world = world(Protocol::LATEST, &[5, 0]);
+    assert_eq!(world.run(0, 1, 0, 9, 5), Verdict::Failed(Failure::FeeRequired));
+    world.policy.minimum_fee = 1;
+    assert_eq!(world.run(0, 1, 1, 9, 4), Verdict::Applied);
+    assert_eq!((world.account(0), world.fees), ((0, 2), 1));
 }
 
 proptest! {

@@ -12,8 +12,8 @@ use bizra_simplex::{Block, Rules};
 use bizra_transaction::{Address, KeyList, TraceId, TransactionId};
 
 use crate::{
-    Account, BlockAccounts, BlockEnvironment, Domain, EntryKey, Member, Ordered, OwnerState, RECENT_BLOCKS, Receipt,
-    Registry, StakeTotals, State, StorageError, Sums, ValidatorSetRecord,
+    Account, BlockAccounts, BlockEnvironment, Domain, EntryKey, Executed, Member, Ordered, Origin, OwnerState,
+    RECENT_BLOCKS, Receipt, Registry, StakeTotals, State, StorageError, Sums, ValidatorSetRecord,
 };
 
 /// The digest that a key proof must name, whichever recent block it refers to.
@@ -104,10 +104,17 @@ impl MemoryChain {
         self.height += count;
     }
 
-    /// Executes a block that is not a scheduled cut-off.
+    /// Executes a block that is not a scheduled cut-off. Its proposer is the origin of the transactions.
     pub fn execute(&mut self, block: &Block, transactions: &[&[u8]]) -> Result<(), StorageError> {
         let trace = TraceId::default();
-        let ordered: Vec<_> = transactions.iter().map(|bytes| Ordered { batch: 0, offset: 0, trace, bytes }).collect();
+        let origin = Origin { epoch: block.epoch, index: block.proposer };
+        let ordered: Vec<_> =
+            transactions.iter().map(|bytes| Ordered { batch: 0, origin, offset: 0, trace, bytes }).collect();
+        self.execute_ordered(block, &ordered).map(drop)
+    }
+
+    /// Like [`Self::execute`], for transactions of any origins.
+    pub fn execute_ordered(&mut self, block: &Block, ordered: &[Ordered<'_>]) -> Result<Executed, StorageError> {
         let environment = BlockEnvironment {
             recent: &VecDeque::from([BLOCK_DIGEST; RECENT_BLOCKS as usize]),
             domain: &|_| self.genesis_hash,
@@ -116,14 +123,14 @@ impl MemoryChain {
             },
         };
         let executed =
-            crate::execute(block, &ordered, &mut self.sums, &mut self.registry, &mut self.stored, &environment)?;
+            crate::execute(block, ordered, &mut self.sums, &mut self.registry, &mut self.stored, &environment)?;
 
         for touched in executed.accounts.touched() {
             self.stored.accounts.insert(touched.address, touched.account);
         }
-        self.stored.receipts.extend(executed.receipts.into_iter().map(|(receipt, _)| (receipt.id, receipt)));
+        self.stored.receipts.extend(executed.receipts.iter().map(|(receipt, _)| (receipt.id, *receipt)));
         self.height = block.height.0;
-        Ok(())
+        Ok(executed)
     }
 
     /// Executes a block as a scheduled cut-off, at any height. No other block is one.
@@ -182,7 +189,7 @@ impl MemoryChain {
                 state.load(domain, bytes).expect("execution wrote the entry");
             }
         }
-        state.into_response(self.height, self.registry.parameters().stake_per_power)
+        state.into_response(owner, self.height, self.registry.parameters().stake_per_power)
     }
 
     /// Returns a node's response to `GetValidatorSet`, if the set is retained.

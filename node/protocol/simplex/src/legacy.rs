@@ -51,6 +51,14 @@ pub struct Legacy {
     pub lacks_early_cutoffs: bool,
     /// The old total power also limits the changes of a set that tolerates no fault (E3).
     pub small_sets_cannot_grow: bool,
+    /// Owners have no allowance, so skipped and exempt transactions are stored for free (D8).
+    pub lacks_allowances: bool,
+    /// A transaction pays its whole fee, and any price for its entries on top (A9).
+    pub charges_whole_fee: bool,
+    /// A vote or a jailing counts as a request of the owner that it concerns, and changes are ordered by kind (E3, E4, E9).
+    pub charges_any_change: bool,
+    /// A validator that joins by approval is not on probation (E8).
+    pub approval_skips_probation: bool,
 }
 
 impl Legacy {
@@ -82,6 +90,11 @@ impl Legacy {
 
             lacks_early_cutoffs: version.is_before(Protocol::V7),
             small_sets_cannot_grow: version.is_before(Protocol::V7),
+
+            lacks_allowances: version.is_before(Protocol::V8),
+            charges_whole_fee: version.is_before(Protocol::V8),
+            charges_any_change: version.is_before(Protocol::V8),
+            approval_skips_probation: version.is_before(Protocol::V8),
         }
     }
 }

@@ -161,6 +161,30 @@ planted_bugs! {
     ProbationUncapped = "probation_uncapped",
     /// E8: a member on probation that never leads stays in the set.
     ProbationEndless = "probation_endless",
+    /// E8: a validator that joins by approval is not on probation.
+    ApprovalSkipsProbation = "approval_skips_probation",
+    /// E3: requests apply by age, however many changes their owners have made.
+    BudgetOrderIgnored = "budget_order_ignored",
+    /// E4: expelled and jailed members leave together, even with a third of the power.
+    ExpulsionsUnbounded = "expulsions_unbounded",
+    /// E9: a vote ends no epoch early.
+    VoteAwaitsEra = "vote_awaits_era",
+    /// E9: a free cut-off applies the change of an owner without a budget.
+    UnpaidChangeRides = "unpaid_change_rides",
+    /// A9: a transaction pays more for its entries than its fee allows.
+    FeeCapIgnored = "fee_cap_ignored",
+    /// D8: a skipped transaction costs its origin nothing.
+    SkipsFree = "skips_free",
+    /// D8: only the sender of an included transaction adds to the allowances.
+    PartiesNotRefunded = "parties_not_refunded",
+    /// D8: an exempt transaction costs its sender nothing.
+    ExemptionsFree = "exemptions_free",
+    /// D9: a cautious origin sends transactions that are about to expire.
+    ExpiryRisked = "expiry_risked",
+    /// D9: an origin never becomes cautious.
+    NeverCautious = "never_cautious",
+    /// D10: the batches of an overdrawn owner are accepted.
+    OverdraftIgnored = "overdraft_ignored",
     /// Anybody can spend from an address of small order.
     SmallOrderSpends = "small_order_spends",
     /// A1: a transaction in format 2 is valid before protocol version 5.

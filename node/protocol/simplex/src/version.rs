@@ -31,6 +31,8 @@ pub enum Protocol {
     V6 = 6,
     /// A validator change ends the epoch early (E9).
     V7 = 7,
+    /// What is stored is paid for, the fee is a cap, and a quorum acts at once (D8 to D10, A9, E3, E4, E8, E9).
+    V8 = 8,
 }
 
 /// The rules of one version: those of the specification, with that version's departures.
@@ -86,6 +88,16 @@ impl Rules {
         !self.legacy.lacks_early_cutoffs
     }
 
+    /// True if a transaction's fee is the most that it pays, instead of what it pays (A9).
+    pub fn caps_fees(self) -> bool {
+        !self.legacy.charges_whole_fee
+    }
+
+    /// True if a quorum's vote takes effect at the next checkpoint, and can expel a member from a set of four (E4, E9).
+    pub fn has_expulsions(self) -> bool {
+        !self.legacy.charges_any_change
+    }
+
     /// Returns the thresholds against which the changes at one boundary are measured. They must be unable to halt the
     /// chain (E3). `members` and `old_power` describe the outgoing set.
     ///
@@ -102,10 +114,10 @@ impl Rules {
 
 impl Protocol {
     /// All versions, in ascending order.
-    pub const ALL: [Self; 7] = [Self::V1, Self::V2, Self::V3, Self::V4, Self::V5, Self::V6, Self::V7];
+    pub const ALL: [Self; 8] = [Self::V1, Self::V2, Self::V3, Self::V4, Self::V5, Self::V6, Self::V7, Self::V8];
 
     /// The highest version.
-    pub const LATEST: Self = Self::V7;
+    pub const LATEST: Self = Self::V8;
 
     /// Returns the protocol with this version number, if this build supports it.
     pub fn known(version: Version) -> Option<Self> {

@@ -162,7 +162,8 @@ fn execute(draft: &Draft<'_>, state: &State, chain: &v1::GetChainResponse, polic
     };
 
     let verdict = apply(&step, 1, &mut accounts, &mut context).ok()?;
-    let failed_action = if let [Effect::ActionFailed { action }] = context.effects[..] { Some(action) } else { None };
+    let failed_action =
+        if let [.., Effect::ActionFailed { action }] = context.effects[..] { Some(action) } else { None };
     let charged = context.effects.iter().find_map(entry_charge).unwrap_or(0);
     let charge = if is_partial { EntryCharge::AtLeast(charged) } else { EntryCharge::Expected(charged) };
     Some(Execution { verdict, failed_action, charge })

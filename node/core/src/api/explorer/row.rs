@@ -90,7 +90,7 @@ impl Row {
 
         let Description { sentences, reference, .. } = Description::of(&transaction, assets);
         let lines = kinds_and_funds(&transaction, assets).into_iter().zip(sentences);
-        let fee = if executed.paid_fee { transaction.terms.fee } else { 0 };
+        let fee = executed.paid_fee.unwrap_or(transaction.terms.fee);
         Ok(Self {
             id: TransactionId::of(&executed.encoded).to_string(),
             position: executed.position,

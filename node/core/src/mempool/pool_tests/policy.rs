@@ -37,7 +37,7 @@ async fn a_kind_is_admitted_only_from_its_protocol_version() {
 async fn the_minimum_fee_applies_except_to_the_operations_of_approved_owners() {
     let world = world_of(4, &[address(1)], Policy { minimum_fee: 2, ..Policy::default() });
     assert_eq!(reasons(&world.pool, vec![transfer(1, 0, 1, 9), ballot(1)]).await, ["FeeTooLow"; 2]);
-    approve(&world);
+    approve_owner(&world, 1);
     assert_eq!(reasons(&world.pool, vec![transfer(1, 0, 1, 9), ballot(1)]).await, ["FeeTooLow", ""]);
 }
 
@@ -47,19 +47,19 @@ async fn a_low_volume_admits_only_the_operations_of_owners_and_leaves_no_trace_o
     let payment = transfer(2, 0, 1, 9);
     world.pool.set_volume_low(true);
     assert_eq!(reasons(&world.pool, vec![payment.clone(), ballot(0)]).await, ["VolumeLow"; 2]);
-    approve(&world);
+    approve_owner(&world, 1);
     assert_eq!(reasons(&world.pool, vec![transfer(1, 0, 1, 9), ballot(0)]).await, ["VolumeLow", ""]);
     world.pool.set_volume_low(false);
     assert_eq!(world.pool.next_nonce(&address(2), 0), 0);
     assert_eq!(reasons(&world.pool, vec![payment]).await, [""]);
 }
 
-/// Makes account 1 an approved owner.
-fn approve(world: &World) {
+/// Makes an account an approved owner.
+pub(super) fn approve_owner(world: &World, owner: u8) {
     let mut writes = world.database.writes();
     // Format 1, no probation, a power limit of 1, and no kept price.
     let standing = [&[1, 0][..], &1_u64.to_be_bytes(), &[0; 16]].concat();
-    let entry = bizra_ledger::EntryKey::of(bizra_ledger::Domain::Standing, address(1));
+    let entry = bizra_ledger::EntryKey::of(bizra_ledger::Domain::Standing, address(owner));
     writes.put(crate::storage::Family::State, &entry.0, &standing).unwrap();
     writes.commit_unsynced().unwrap();
 }

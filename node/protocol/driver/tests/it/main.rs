@@ -4,6 +4,7 @@
 mod boundaries;
 mod own_votes;
 mod restart;
+mod restrictions;
 mod scheduler;
 mod scripted;
 mod turns;

@@ -223,6 +223,14 @@ impl Disk for MemoryDisk {
         Ok(Some(Protocol::V1.version()))
     }
 
+    fn owners(&self, epoch: Epoch) -> Result<Option<Vec<bizra_driver::Owner>>, DiskError> {
+        Ok(self.validators(epoch)?.as_deref().map(crate::scripted::owners))
+    }
+
+    fn overdrawn(&self) -> Vec<bizra_driver::Owner> {
+        Vec::new()
+    }
+
     fn is_reported(&self, _: PublicKey, _: Epoch) -> Result<bool, DiskError> {
         Ok(false)
     }

@@ -6,8 +6,8 @@ use bizra_chain::{Batch, Member, PublicKey, Restarts};
 use bizra_driver::signing_record::{Binding, BlockWrite, SigningRecord};
 use bizra_driver::wire::PeerMessage;
 use bizra_driver::{
-    ALIGNED_FROM_BYTES, Change, Disk, DiskError, Driver, Fence, Halt, Input, Keys, NodeIndex, Recovered, Settings,
-    Verification, stamp,
+    ALIGNED_FROM_BYTES, Change, Disk, DiskError, Driver, Fence, Halt, Input, Keys, NodeIndex, Owner, Recovered,
+    Settings, Verification, stamp,
 };
 use bizra_simplex::types::{Digest, Epoch, Height, Millis, Power, Signature, View};
 use bizra_simplex::{Anchor, Block, Certificate, Checkpoint, Protocol, Record, Reputation, Timing, Version};
@@ -41,6 +41,7 @@ pub(crate) struct FixedDisk {
     pub(crate) protocol: Protocol,
     /// The cut-off of epoch 0, which has chosen the same validators for epoch 1.
     pub(crate) cutoff: Option<Height>,
+    pub(crate) overdrawn: Vec<Owner>,
     pub(crate) syncs: u64,
     pub(crate) highest_votes: Vec<View>,
 }
@@ -57,7 +58,14 @@ impl FixedDisk {
             highest_votes: Vec::new(),
             evidence: Vec::new(),
         };
-        Self { recovered, protocol: Protocol::V2, cutoff: None, syncs: 0, highest_votes: Vec::new() }
+        Self {
+            recovered,
+            protocol: Protocol::V2,
+            cutoff: None,
+            overdrawn: Vec::new(),
+            syncs: 0,
+            highest_votes: Vec::new(),
+        }
     }
 }
 
@@ -68,6 +76,11 @@ pub(crate) fn checkpoint(height: Height) -> Checkpoint {
 
 pub(crate) fn members() -> Vec<Member> {
     (0..4).map(|index| Member { key: key(index), power: Power(1), reputation: Reputation::FULL }).collect()
+}
+
+/// Each owner's address is its validator's key.
+pub(crate) fn owners(members: &[Member]) -> Vec<Owner> {
+    members.iter().map(|member| Owner(member.key.0)).collect()
 }
 
 impl Disk for FixedDisk {
@@ -112,6 +125,14 @@ impl Disk for FixedDisk {
     fn validators(&self, epoch: Epoch) -> Result<Option<Vec<Member>>, DiskError> {
         let latest = Epoch(self.cutoff.is_some().into());
         Ok((epoch <= latest).then(members))
+    }
+
+    fn owners(&self, epoch: Epoch) -> Result<Option<Vec<Owner>>, DiskError> {
+        Ok(self.validators(epoch)?.as_deref().map(owners))
+    }
+
+    fn overdrawn(&self) -> Vec<Owner> {
+        self.overdrawn.clone()
     }
 
     fn cutoff(&self, epoch: Epoch) -> Result<Option<Height>, DiskError> {

@@ -56,7 +56,7 @@ fn a_copy_with_a_wrong_signature_does_not_invalidate_a_batch() {
 }
 
 /// A batch of validator 2 with its valid signature.
-fn batch(sequence: u64, payload: Bytes) -> Batch {
+pub(crate) fn batch(sequence: u64, payload: Bytes) -> Batch {
     let (epoch, origin) = (Epoch(0), ValidatorIndex(2));
     Batch { epoch, origin, sequence, payload, signature: Signature([2; 64]) }
 }
@@ -125,7 +125,7 @@ fn only_an_origins_own_flood_stops_its_batches() {
 }
 
 /// Sends batches of validator 2 to the driver, and reports those that it wants verified as valid. Returns their number.
-fn offer(driver: &mut Driver<FixedDisk, IndexKeys>, batches: &[Batch]) -> usize {
+pub(crate) fn offer(driver: &mut Driver<FixedDisk, IndexKeys>, batches: &[Batch]) -> usize {
     let pushes = batches.iter().map(|batch| Input::Message(2, PeerMessage::Batch(batch.clone())));
     let verify = driver.turn(Millis(1), 0, pushes).unwrap().verify;
     let count = verify.len();
@@ -142,7 +142,7 @@ fn flooded() -> Driver<FixedDisk, IndexKeys> {
 }
 
 /// The first block, as the leader of a view proposes it.
-fn first_block(driver: &Driver<FixedDisk, IndexKeys>, view: u64, batches: &[Batch]) -> Block {
+pub(crate) fn first_block(driver: &Driver<FixedDisk, IndexKeys>, view: u64, batches: &[Batch]) -> Block {
     let genesis = Block::genesis(GENESIS, 0);
     Block {
         height: Height(1),
@@ -155,7 +155,7 @@ fn first_block(driver: &Driver<FixedDisk, IndexKeys>, view: u64, batches: &[Batc
     }
 }
 
-fn proposal(block: &Block) -> Input {
+pub(crate) fn proposal(block: &Block) -> Input {
     let signature = Signature([block.proposer.0 as u8; 64]);
     let proposal =
         Proposal { view: block.view, parent_view: View(0), justification: None, block: block.clone(), signature };
@@ -163,7 +163,7 @@ fn proposal(block: &Block) -> Input {
 }
 
 /// A certificate for a block.
-fn certificate_of(block: &Block, kind: VoteKind, signers: [u16; 3]) -> PeerMessage {
+pub(crate) fn certificate_of(block: &Block, kind: VoteKind, signers: [u16; 3]) -> PeerMessage {
     let vote = Vote { epoch: Epoch(0), view: block.view, kind, digest: block.digest() };
     let signatures = signers.map(|signer| (ValidatorIndex(signer), Signature([signer as u8; 64]))).to_vec();
     PeerMessage::Consensus(Message::Certificate(Certificate { vote, signatures }))

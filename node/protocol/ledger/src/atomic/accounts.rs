@@ -19,12 +19,13 @@ impl<E: Entries> Stage<'_, '_, E> {
             return Ok(());
         }
 
-        // An emptied account with a nonce or keys stays in the state, so each one takes a unit of the fee.
+        self.set_account(party, payer);
+
+        // An emptied account with a nonce or keys stays in the state.
         let leaves_empty_account = payer.balance == 0 && payer != Account::default();
         if leaves_empty_account {
-            self.spare_fee = self.spare_fee.checked_sub(1).ok_or(Failure::FeeRequired)?;
+            self.charge_emptied()?;
         }
-        self.set_account(party, payer);
 
         let mut paid = self.open_account(recipient, Purpose::Account(recipient))?;
         paid.balance = paid.balance.checked_add(amount).ok_or_else(supply_exceeded)?;

@@ -19,6 +19,7 @@ use crate::asset::{Asset, Holding};
 use crate::effect::Effect;
 use crate::execution::{ExecutionContext, Step};
 use crate::failure::Failure;
+use crate::fee::FeeMeter;
 use crate::stored::StorageError;
 use crate::validator::{Entries, EntryKey, OperationError};
 use stage::Stage;
@@ -67,11 +68,12 @@ pub(crate) fn perform<E: Entries>(
     actions: &[PartyAction],
     sender: Address,
     sender_account: Account,
+    meter: &mut FeeMeter,
     accounts: &mut BlockAccounts,
     context: &mut ExecutionContext<'_, E>,
 ) -> Result<Option<Failure>, StorageError> {
     let signers = step.signers(&sender);
-    let mut stage = Stage::new(sender, sender_account, step.fee, accounts, context);
+    let mut stage = Stage::new(sender, sender_account, meter, accounts, context);
     for (index, action) in (0..).zip(actions) {
         match perform_one(&mut stage, action, signers) {
             Ok(()) => {}

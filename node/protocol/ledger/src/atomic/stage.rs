@@ -9,6 +9,7 @@ use crate::asset::{Asset, Holding};
 use crate::effect::Effect;
 use crate::execution::{ExecutionContext, supply_exceeded};
 use crate::failure::Failure;
+use crate::fee::FeeMeter;
 use crate::stored::StorageError;
 use crate::validator::{Entries, EntryKey, OperationError};
 
@@ -37,9 +38,8 @@ impl<K: PartialEq, V> Changes<K, V> {
 /// The block's state with the changes of the actions so far. Dropping it discards them.
 pub(super) struct Stage<'s, 'c, E> {
     pub(super) sender: Address,
-    /// The part of the fee that has not yet paid for an emptied account.
-    pub(super) spare_fee: u64,
     pub(super) effects: Vec<Effect>,
+    meter: &'s mut FeeMeter,
     block: &'s mut BlockAccounts,
     context: &'s mut ExecutionContext<'c, E>,
     accounts: Changes<Address, Account>,
@@ -58,13 +58,13 @@ impl<'s, 'c, E: Entries> Stage<'s, 'c, E> {
     pub(super) fn new(
         sender: Address,
         sender_account: Account,
-        fee: u64,
+        meter: &'s mut FeeMeter,
         block: &'s mut BlockAccounts,
         context: &'s mut ExecutionContext<'c, E>,
     ) -> Self {
         Self {
             sender,
-            spare_fee: fee,
+            meter,
             effects: Vec::new(),
             block,
             context,
@@ -97,7 +97,7 @@ impl<'s, 'c, E: Entries> Stage<'s, 'c, E> {
         if self.account(address) == Account::default() {
             self.new_accounts += 1;
             self.find_room(1, purpose)?;
-            self.bill(self.context.registry.capacity().account_charge())?;
+            self.bill(1, self.context.registry.capacity().account_charge())?;
         }
         Ok(self.account(address))
     }
@@ -174,7 +174,7 @@ impl<'s, 'c, E: Entries> Stage<'s, 'c, E> {
         self.new_units += units;
         self.find_room(units, purpose)?;
         let price = self.context.registry.capacity().entry_price.get();
-        self.bill(price.checked_mul(units).ok_or(Failure::EntryChargeUnpaid)?)
+        self.bill(units, price.checked_mul(units).ok_or(Failure::EntryChargeUnpaid)?)
     }
 
     /// Finds room for more keys in a list that is already paid for. Otherwise, every list that a full ledger took for
@@ -186,7 +186,18 @@ impl<'s, 'c, E: Entries> Stage<'s, 'c, E> {
         self.find_room(added as u64, Purpose::Keys(account))
     }
 
-    fn bill(&mut self, amount: u64) -> Result<(), OperationError> {
+    /// Charges the sender for an account that is emptied and stays in the state.
+    pub(super) fn charge_emptied(&mut self) -> Result<(), Failure> {
+        let mut sender = self.account(self.sender);
+        self.meter.count_emptied(&mut sender.balance)?;
+        self.set_account(self.sender, sender);
+        Ok(())
+    }
+
+    /// Takes the `amount` that these units of new entries cost from the sender.
+    fn bill(&mut self, units: u64, amount: u64) -> Result<(), OperationError> {
+        self.meter.count_entries(units, self.context.registry.capacity(), self.context.turn.rules)?;
+
         let mut sender = self.account(self.sender);
         sender.balance = sender.balance.checked_sub(amount).ok_or(Failure::EntryChargeUnpaid)?;
         self.charged = self.charged.checked_add(amount).ok_or_else(supply_exceeded)?;

@@ -28,6 +28,7 @@
 //! | 14 entries charged | amount (8) |
 //! | 15 asset created | number (4) |
 //! | 16 capacity updated | capacity (17) |
+//! | 17 fee paid | amount (8) |
 //!
 //! Adjacent runs have different verdicts, no run is empty, and effects are in the order in which they happened.
 
@@ -75,6 +76,7 @@ mod kind {
     pub(super) const ENTRIES_CHARGED: u8 = 14;
     pub(super) const ASSET_CREATED: u8 = 15;
     pub(super) const CAPACITY_UPDATED: u8 = 16;
+    pub(super) const FEE_PAID: u8 = 17;
 }
 
 /// The outcome of a transaction that a block orders.
@@ -280,6 +282,10 @@ fn write_effect(bytes: &mut Vec<u8>, effect: &Effect) {
             bytes.extend_from_slice(&owner.0);
         }
         Effect::ActionFailed { action } => bytes.extend_from_slice(&[kind::ACTION_FAILED, *action]),
+        Effect::FeePaid { amount } => {
+            bytes.push(kind::FEE_PAID);
+            bytes.extend_from_slice(&amount.to_be_bytes());
+        }
         Effect::EntriesCharged { amount } => {
             bytes.push(kind::ENTRIES_CHARGED);
             bytes.extend_from_slice(&amount.to_be_bytes());
@@ -335,6 +341,7 @@ fn read_effect(fields: &mut Fields<'_>) -> Option<Effect> {
         }
         kind::PROBATION_FAILED => Effect::ProbationFailed { owner: Address(fields.take()?) },
         kind::ACTION_FAILED => Effect::ActionFailed { action: fields.u8()? },
+        kind::FEE_PAID => Effect::FeePaid { amount: fields.u64()? },
         kind::ENTRIES_CHARGED => Effect::EntriesCharged { amount: fields.u64()? },
         kind::ASSET_CREATED => Effect::AssetCreated { asset: AssetId(fields.u32()?) },
         kind::CAPACITY_UPDATED => Effect::CapacityUpdated(Capacity::decode(&fields.take()?)?),

@@ -97,6 +97,10 @@ fn failed_action(effect: &Effect) -> Option<u8> {
     if let Effect::ActionFailed { action } = effect { Some(*action) } else { None }
 }
 
+fn paid_fee(effect: &Effect) -> Option<u64> {
+    if let Effect::FeePaid { amount } = effect { Some(*amount) } else { None }
+}
+
 fn entry_charge(effect: &Effect) -> Option<u64> {
     if let Effect::EntriesCharged { amount } = effect { Some(*amount) } else { None }
 }
@@ -231,17 +235,18 @@ impl BlockEvents {
     ) -> Result<(), StorageError> {
         let Transaction { sender, terms, action, capacity, .. } = transaction;
         let request = Request::of(sender, &action);
+        let paid = self.cursor.detail(&self.record, of, paid_fee).unwrap_or(terms.fee);
 
         if let Verdict::Failed(failure) = verdict {
             self.failed += 1;
-            let charged = self.record.charges_failures.then_some((terms.nonce, terms.fee));
+            let charged = self.record.charges_failures.then_some((terms.nonce, paid));
             let of = TransactionRef { action: self.cursor.detail(&self.record, of, failed_action), ..of };
             self.push(events, Some(of), EventData::TransactionFailed { sender, failure, charged, request });
             return Ok(());
         }
 
         let charge = self.cursor.detail(&self.record, of, entry_charge).unwrap_or_default();
-        let fee = terms.fee.saturating_add(charge);
+        let fee = paid.saturating_add(charge);
         let applied = EventData::TransactionApplied { sender, nonce: terms.nonce, fee, kind: request.kind };
         self.push(events, Some(of), applied);
 

@@ -17,6 +17,7 @@ use bizra_transaction::TransactionId;
 use crate::accounts::BlockAccounts;
 use crate::execution::{ExecutionContext, Skip, Step, Verdict, is_signed_by_sender, perform_action};
 use crate::failure::Failure;
+use crate::fee::FeeMeter;
 use crate::stored::StorageError;
 use crate::validator::Entries;
 
@@ -63,7 +64,8 @@ pub(crate) fn apply<E: Entries>(
         return Ok(Verdict::Failed(Failure::InsufficientBalance));
     }
 
-    if let Some(failure) = perform_action(step, step.charged_sender(accounts)?, accounts, context)? {
+    let sender = step.charged_sender(step.fee, accounts)?;
+    if let Some(failure) = perform_action(step, sender, &mut FeeMeter::new(step.fee, step.fee), accounts, context)? {
         return Ok(Verdict::Failed(failure));
     }
     context.collect(step.fee)?;

@@ -10,8 +10,11 @@ use bizra_transaction::Address;
 
 use crate::stored::Fields;
 
-/// The number of early cut-offs that a full budget pays for. A change takes two.
+/// The number of early cut-offs that a full budget pays for.
 pub(super) const BUDGET_CUTOFFS: u64 = 64;
+
+/// A request takes two: the cut-off that applies it, and the one that completes it.
+pub(super) const REQUEST_CUTOFFS: u64 = 2;
 
 /// A budget regains one early cut-off in this many eras.
 pub(super) const REFILL_ERAS: u64 = 4;
@@ -38,23 +41,21 @@ fn refill_blocks(cutoffs: u64, schedule: Schedule) -> u64 {
 }
 
 impl Budgets {
-    fn full_at(&self, payer: Payer, height: u64) -> u64 {
+    /// Returns the height at which the budget is full, which is `height` if it already is.
+    pub(super) fn full_at(&self, payer: Payer, height: u64) -> u64 {
         self.0.get(&payer).map_or(height, |full_at| height.max(*full_at))
     }
 
-    /// True if the budget has at least one early cut-off left at this height.
-    pub(super) fn can_pay(&self, payer: Payer, height: u64, schedule: Schedule) -> bool {
-        self.full_at(payer, height) - height <= refill_blocks(BUDGET_CUTOFFS - 1, schedule)
+    /// True if the budget has this many early cut-offs left at this height.
+    pub(super) fn can_pay(&self, payer: Payer, cutoffs: u64, height: u64, schedule: Schedule) -> bool {
+        self.full_at(payer, height) - height <= refill_blocks(BUDGET_CUTOFFS - cutoffs, schedule)
     }
 
-    /// Takes one early cut-off from the budget.
-    pub(super) fn charge(&mut self, payer: Payer, height: u64, schedule: Schedule) {
-        self.0.insert(payer, self.full_at(payer, height).saturating_add(refill_blocks(1, schedule)));
-    }
-
-    /// Takes everything from the budget.
-    pub(super) fn drain(&mut self, payer: Payer, height: u64, schedule: Schedule) {
-        self.0.insert(payer, height.saturating_add(refill_blocks(BUDGET_CUTOFFS, schedule)));
+    /// Takes early cut-offs from the budget, which cannot become less than empty.
+    pub(super) fn charge(&mut self, payer: Payer, cutoffs: u64, height: u64, schedule: Schedule) {
+        let full_at = self.full_at(payer, height).saturating_add(refill_blocks(cutoffs, schedule));
+        let if_empty = height.saturating_add(refill_blocks(BUDGET_CUTOFFS, schedule));
+        self.0.insert(payer, full_at.min(if_empty));
     }
 
     pub(super) fn forget_full(&mut self, height: u64) {

@@ -15,7 +15,8 @@ use bizra_simplex::types::Epoch;
 use bizra_transaction::Address;
 
 use super::entry::{Domain, Entries, EntryKey};
-use super::next_set::{self, NextMembers, RequestedChange};
+use super::legacy;
+use super::next_set::{self, Imposed, NextMembers, RequestedChange};
 use super::record::{Member, Validator, ValidatorSetRecord, ValidatorStatus};
 use super::registry::Registry;
 use super::stake::read_stake;
@@ -29,7 +30,7 @@ const EXTRA_RETAINED_ERAS: u64 = 2;
 /// The results of a cut-off that the registry does not show afterward.
 #[derive(Debug, Default)]
 pub struct CutoffOutcome {
-    /// Owners whose change waits for a later cut-off, because it would exceed a limit of E3, E4 or E8.
+    /// Owners whose change waits for a later cut-off, because it exceeds a limit of E3, E4 or E8, or their budget (E9).
     pub waiting: Vec<Address>,
     /// The power limits that took effect, by owner.
     pub limits: Vec<(Address, u64)>,
@@ -42,9 +43,10 @@ pub struct CutoffOutcome {
 pub(super) enum CutoffKind<'a> {
     /// Its era ends (E1).
     Scheduled,
-    /// A validator change is pending (E9). The `unpaid` owners have no [budget](super::budgets) for an early cut-off,
-    /// so their changes come last.
-    Early { unpaid: &'a BTreeSet<Address> },
+    /// A vote or a validator change is pending (E9).
+    Early,
+    /// The same in protocol version 7. The `unpaid` owners have no [budget](super::budgets) for it.
+    LegacyEarly { unpaid: &'a BTreeSet<Address> },
 }
 
 impl Registry {
@@ -83,7 +85,10 @@ impl Registry {
         let failed_probation =
             if ends_era { self.fail_probation(&latest, height, rules, entries)? } else { Vec::new() };
 
-        let NextMembers { mut members, queued } = self.next_members(kind, &latest, rules, entries)?;
+        let NextMembers { mut members, served, queued } = self.next_members(kind, &latest, height, rules, entries)?;
+        if !rules.legacy.charges_any_change {
+            self.charge_requests(&served, &latest, height, entries)?;
+        }
         self.update_standings(&latest, &members, self.newcomer_probation(rules), entries)?;
         if ends_era {
             self.update_reputations(&mut members, entries)?;
@@ -105,21 +110,34 @@ impl Registry {
 
     /// Returns the probation with which a validator joins.
     fn newcomer_probation(&self, rules: Rules) -> Probation {
-        let is_by_stake = self.policy.admission == Admission::Stake && !rules.legacy.lacks_probation;
-        if is_by_stake { Probation::Serving } else { Probation::None }
+        let is_approved = self.policy.admission == Admission::Approval;
+        let approval_exempts = rules.legacy.approval_skips_probation || planted(Bug::ApprovalSkipsProbation);
+        if rules.legacy.lacks_probation || (is_approved && approval_exempts) {
+            Probation::None
+        } else {
+            Probation::Serving
+        }
     }
 
-    /// Applies the requested changes to the latest set, within the limits of [`next_set`]. Writes nothing.
+    /// Applies the pending changes to the latest set, within the limits of [`next_set`]. Writes nothing.
     pub(super) fn next_members(
         &self,
         kind: CutoffKind<'_>,
         latest: &ValidatorSetRecord,
+        height: u64,
         rules: Rules,
         entries: &impl Entries,
     ) -> Result<NextMembers, StorageError> {
-        let jailed: BTreeSet<Address> = self.validators.keys().copied().filter(|owner| self.is_jailed(owner)).collect();
-        let wanted = self.requested_changes(kind, latest, self.newcomer_probation(rules), entries)?;
-        Ok(next_set::next_members(latest, &jailed, wanted, rules))
+        let jailed = self.validators.keys().copied().filter(|owner| self.is_jailed(owner)).collect();
+        let limits = if rules.legacy.charges_any_change { Vec::new() } else { self.exceeded_limits(latest) };
+        let wanted = self.requested_changes(kind, latest, height, rules, entries)?;
+        Ok(next_set::next_members(latest, &Imposed { jailed, limits }, wanted, rules))
+    }
+
+    /// Returns the members with more power than their limit, each with that limit (E7).
+    fn exceeded_limits(&self, latest: &ValidatorSetRecord) -> Vec<(Address, u64)> {
+        let exceeding = latest.members.iter().filter(|member| member.power > self.power_limit(member.owner));
+        exceeding.map(|member| (member.owner, self.power_limit(member.owner))).collect()
     }
 
     /// Returns the membership that each validator requests, unless it is jailed.
@@ -127,7 +145,8 @@ impl Registry {
         &self,
         kind: CutoffKind<'_>,
         latest: &ValidatorSetRecord,
-        newcomer_probation: Probation,
+        height: u64,
+        rules: Rules,
         entries: &impl Entries,
     ) -> Result<Vec<RequestedChange>, StorageError> {
         let mut wanted = Vec::new();
@@ -147,10 +166,14 @@ impl Registry {
 
             let on_probation = match current {
                 Some(_) => self.standing(owner).probation != Probation::None,
-                None => newcomer_probation == Probation::Serving,
+                None => self.newcomer_probation(rules) == Probation::Serving,
             };
-            let is_unpaid = matches!(kind, CutoffKind::Early { unpaid } if unpaid.contains(&owner));
-            wanted.push(RequestedChange { owner, queued_at: validator.queued_at, member, on_probation, is_unpaid });
+            let rank = if rules.legacy.charges_any_change {
+                Some(legacy::rank(kind, owner, current, member.as_ref(), rules))
+            } else {
+                self.rank(kind, owner, latest, height)
+            };
+            wanted.push(RequestedChange { owner, queued_at: validator.queued_at, member, on_probation, rank });
         }
         Ok(wanted)
     }
@@ -260,8 +283,12 @@ impl Registry {
         newcomer_probation: Probation,
         entries: &mut impl Entries,
     ) -> Result<(), StorageError> {
+        let is_vouched = newcomer_probation == Probation::Serving && self.policy.admission == Admission::Approval;
         for joining in next.iter().filter(|member| latest.of_owner(&member.owner).is_none()) {
-            self.change_standing(joining.owner, entries, |standing| standing.probation = newcomer_probation)?;
+            self.change_standing(joining.owner, entries, |standing| {
+                standing.probation = newcomer_probation;
+                standing.is_vouched = is_vouched;
+            })?;
         }
 
         let is_leaving = |old: &&Member| next.iter().all(|member| member.owner != old.owner);
@@ -269,8 +296,7 @@ impl Registry {
             let jailed = self.is_jailed(&leaving.owner);
             self.change_standing(leaving.owner, entries, |standing| {
                 let failed = standing.probation == Probation::Failed;
-                // The limit of a member on probation dates from admission by stake, so nobody has vouched for it.
-                let keeps_limit = !jailed && standing.probation == Probation::None;
+                let keeps_limit = !jailed && (standing.probation == Probation::None || standing.is_vouched);
                 *standing = Standing {
                     power_limit: if keeps_limit { standing.power_limit } else { 0 },
                     probation: if failed { Probation::Failed } else { Probation::None },

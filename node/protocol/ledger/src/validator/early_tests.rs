@@ -10,8 +10,11 @@ use bizra_simplex::{Block, Protocol, Reputation};
 use bizra_transaction::{Address, Ballot, KeyProof, Operation};
 
 use super::budgets::{BUDGET_CUTOFFS, REFILL_ERAS};
-use super::early::SETS_MAX;
+use super::early::{REQUESTED_SETS_MAX, SETS_MAX};
 use super::*;
+
+#[path = "quorum_tests.rs"]
+mod quorum;
 
 const ERA_BLOCKS: u64 = 10_240;
 const UNBONDING_ERAS: u64 = 2;
@@ -36,7 +39,7 @@ struct Chain {
 
 impl Chain {
     fn new(admission: Admission) -> Self {
-        Self::with(admission, Protocol::V7, UNBONDING_ERAS as u32)
+        Self::with(admission, Protocol::LATEST, UNBONDING_ERAS as u32)
     }
 
     fn with(admission: Admission, protocol: Protocol, unbonding_epochs: u32) -> Self {
@@ -110,6 +113,13 @@ impl Chain {
         self.execute(owner, &Operation::RegisterValidator { name: format!("v{owner}") });
         let proof = self.new_key();
         self.execute(owner, &Operation::ActivateValidator(proof));
+    }
+
+    fn approve(&mut self, voters: impl IntoIterator<Item = u8>, owner: u8, power_max: u64) {
+        for voter in voters {
+            let ballot = Ballot::ApproveValidator { owner: address(owner), power_max };
+            self.registry.vote(ballot, None, address(voter), &mut self.entries).unwrap();
+        }
     }
 
     fn key_of(&self, owner: u8) -> Option<[u8; 32]> {
@@ -231,6 +241,25 @@ fn an_owner_that_keeps_changing_spends_its_budget_and_delays_no_other_member() {
     for (admission, budgets) in [(Admission::Approval, 1), (Admission::Stake, 2)] {
         let mut chain = Chain::new(admission);
         chain.rotate_until(1, ERA_BLOCKS);
+        // Each rotation is paid in full, also if its cut-off completes the one before.
+        assert_eq!(chain.early.len() as u64, budgets * BUDGET_CUTOFFS / 2 + 1, "{admission:?}");
+
+        chain.reload();
+        chain.early.clear();
+        chain.rotate_until(1, 9 * ERA_BLOCKS);
+        assert_eq!(chain.early.len(), 8, "only the cut-offs that complete a scheduled one, {admission:?}");
+
+        let key = chain.rotate(2);
+        chain.rotate_until(1, chain.height + 32);
+        assert_eq!(chain.key_of(2), Some(key), "{admission:?}");
+    }
+}
+
+#[test]
+fn in_version_7_each_early_cutoff_takes_one_unit_of_a_budget() {
+    for (admission, budgets) in [(Admission::Approval, 1), (Admission::Stake, 2)] {
+        let mut chain = Chain::with(admission, Protocol::V7, 2);
+        chain.rotate_until(1, ERA_BLOCKS);
         assert_eq!(chain.early.len() as u64, budgets * BUDGET_CUTOFFS, "{admission:?}");
 
         chain.reload();
@@ -272,7 +301,7 @@ fn joining_by_stake_gains_no_budget() {
         chain.execute(owner, &Operation::DeactivateValidator);
         chain.run(64);
     }
-    assert_eq!(chain.early.len() as u64, BUDGET_CUTOFFS);
+    assert!((BUDGET_CUTOFFS / 2..=BUDGET_CUTOFFS).contains(&(chain.early.len() as u64)), "{:?}", chain.early);
 }
 
 #[test]
@@ -287,7 +316,7 @@ fn early_epochs_do_not_shorten_the_unbonding_period() {
     chain.execute(9, &Operation::ReleaseStake { amount: 0 });
     let earliest = chain.registry.early_cutoffs().earliest_epoch(UNBONDING_ERAS + 1);
     assert_eq!((chain.paid, earliest), (0, chain.latest().epoch + 1));
-    assert!(chain.latest().epoch > BUDGET_CUTOFFS);
+    assert!(chain.latest().epoch > BUDGET_CUTOFFS / 2);
 
     chain.run(1);
     chain.execute(9, &Operation::ReleaseStake { amount: 0 });
@@ -308,14 +337,20 @@ fn a_set_is_retained_for_as_many_blocks_as_without_early_epochs() {
 }
 
 #[test]
-fn no_epoch_ends_early_while_the_state_is_full_of_sets() {
-    let mut chain = Chain::with(Admission::Approval, Protocol::V7, 1_024);
-    let first = chain.latest().clone();
-    for epoch in 1..SETS_MAX as u64 - 1 {
-        chain.registry.sets_mut().insert(epoch, ValidatorSetRecord { epoch, cutoff: 1, ..first.clone() }.into());
+fn requests_leave_room_in_the_state_for_the_sets_of_a_quorum() {
+    for (sets, cutoffs) in [(REQUESTED_SETS_MAX, 2), (SETS_MAX, 0)] {
+        let mut chain = Chain::with(Admission::Approval, Protocol::LATEST, 1_024);
+        let first = chain.latest().clone();
+        for epoch in 1..sets as u64 {
+            chain.registry.sets_mut().insert(epoch, ValidatorSetRecord { epoch, cutoff: 1, ..first.clone() }.into());
+        }
+        chain.rotate_until(1, 500);
+        assert_eq!(chain.early, [0; 0]);
+
+        chain.approve(1..=4, 5, 0);
+        chain.run(500);
+        assert_eq!(chain.early.len(), cutoffs);
     }
-    chain.rotate_until(1, 500);
-    assert_eq!(chain.early, [48]);
 }
 
 #[test]

@@ -50,6 +50,8 @@ pub enum Domain {
     Stake = b's',
     /// The ledger's totals and counters.
     Totals = b't',
+    /// The allowances that are below their maximum (D8).
+    Allowances = b'u',
     /// A registered validator, by owner.
     Validator = b'v',
     /// Epoch and view of the last block.

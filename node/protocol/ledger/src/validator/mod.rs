@@ -15,6 +15,7 @@ mod early;
 #[cfg(test)]
 mod early_tests;
 mod entry;
+mod legacy;
 mod next_set;
 mod owner;
 mod proof_checks;

@@ -1,10 +1,10 @@
-//! Computes the next epoch's validator set from the current set and the requested changes (E3, E4). Pure.
+//! Computes the next epoch's validator set from the current set and the pending changes (E3, E4). Pure.
 //!
-//! Jailed members leave immediately. Other changes are applied in request order. From protocol version 4, removals
-//! come first, then key rotations, power changes and new members, so that newcomers cannot delay a repair. At an early
-//! cut-off, the changes of owners that cannot pay for it follow all others (E9). A change is applied as long as:
-//! - all changes together, including jailings, stay below a third of both the old and the new total power, or from
-//!   version 7 of the new total alone if the set has fewer than four members (E3);
+//! What a jailing or a quorum imposes comes first. Jailed members leave, and so do expelled ones while all of them
+//! together have less than a third of the old power. Lower power limits follow, and then the owners' requests by rank
+//! and age. Each of these is applied as long as:
+//! - all changes together stay below a third of both the old and the new total power, or of the new total alone if the
+//!   set has fewer than four members (E3);
 //! - no member leaves a set of four or fewer, and no member reaches a third of the power (E4);
 //! - members on probation together stay below a third of the power (E8).
 //!
@@ -24,8 +24,18 @@ use bizra_transaction::Address;
 pub(super) struct NextMembers {
     /// Members of the next set.
     pub(super) members: Vec<Member>,
-    /// Owners whose change would exceed one of the limits.
+    /// Owners whose request is applied.
+    pub(super) served: Vec<Address>,
+    /// Owners whose change waits.
     pub(super) queued: Vec<Address>,
+}
+
+/// The changes that no owner has requested.
+#[derive(Default)]
+pub(super) struct Imposed {
+    pub(super) jailed: BTreeSet<Address>,
+    /// The members with more power than a quorum allows them, and their limits. A limit of zero expels.
+    pub(super) limits: Vec<(Address, u64)>,
 }
 
 /// The membership that an owner requests. `member` is `None` if the validator should not be in the set.
@@ -35,8 +45,8 @@ pub(super) struct RequestedChange {
     pub(super) member: Option<Member>,
     /// The validator is on probation, or will be if it joins.
     pub(super) on_probation: bool,
-    /// The cut-off is early, and the owner has no budget for it.
-    pub(super) is_unpaid: bool,
+    /// The lowest rank goes first. A request without one waits for a later cut-off.
+    pub(super) rank: Option<u64>,
 }
 
 fn total_power(members: &[Member]) -> u128 {
@@ -75,87 +85,113 @@ fn limits_probation(before: &[Member], after: &[Member], on_probation: &BTreeSet
     gains_no_third(before, after, |member| on_probation.contains(&member.owner)) || planted(Bug::ProbationUncapped)
 }
 
-/// The kinds of changes, in the order in which they are processed.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum ChangeKind {
-    Removal,
-    Rotation,
-    Power,
-    Join,
-}
-
-impl RequestedChange {
-    fn kind(&self, current: &ValidatorSetRecord) -> ChangeKind {
-        match (current.of_owner(&self.owner), &self.member) {
-            (_, None) => ChangeKind::Removal,
-            (Some(old), Some(new)) if old.consensus_key != new.consensus_key => ChangeKind::Rotation,
-            (Some(_), Some(_)) => ChangeKind::Power,
-            (None, Some(_)) => ChangeKind::Join,
-        }
-    }
-}
-
-/// Removes the `jailed` members from the current set, and applies each wanted change that stays within the limits.
-pub(super) fn next_members(
-    current: &ValidatorSetRecord,
-    jailed: &BTreeSet<Address>,
-    mut wanted: Vec<RequestedChange>,
+/// The next set while the changes are applied.
+struct Draft<'a> {
+    current: &'a ValidatorSetRecord,
+    on_probation: BTreeSet<Address>,
     rules: Rules,
-) -> NextMembers {
-    let old_total = total_power(&current.members);
-    let mut members = current.members.clone();
-    members.retain(|member| !jailed.contains(&member.owner) || planted(Bug::JailedStays));
-    if members.is_empty() {
-        // Every member is jailed. That cannot happen, because jailing stops before a third of the power (E4). If it
-        // did, keeping the set would be better than a network without validators.
-        members.clone_from(&current.members);
+    members: Vec<Member>,
+    /// The power that the changes so far have moved.
+    moved: u128,
+}
+
+impl Draft<'_> {
+    fn member(&self, owner: Address) -> Option<&Member> {
+        self.members.iter().find(|member| member.owner == owner)
     }
-    // The jailed power counts toward the limit on changes.
-    let mut moved_so_far = old_total - total_power(&members);
 
-    let on_probation: BTreeSet<Address> =
-        wanted.iter().filter(|change| change.on_probation).map(|change| change.owner).collect();
-    wanted.sort_by_cached_key(|change| {
-        let kind = (!rules.legacy.orders_changes_by_age).then(|| change.kind(current));
-        (change.is_unpaid, kind, change.queued_at, change.owner)
-    });
-
-    let mut queued = Vec::new();
-    for RequestedChange { owner, member, .. } in wanted {
-        let position = members.iter().position(|member| member.owner == owner);
-        let old = position.and_then(|position| members.get(position));
-        if old == member.as_ref() {
-            continue;
-        }
-
-        let moved = moved_power(old, member.as_ref());
-        let mut changed = members.clone();
-        match (position, member) {
-            (Some(position), Some(member)) => changed[position] = member,
-            (Some(position), None) => drop(changed.remove(position)),
-            (None, Some(member)) => changed.push(member),
+    /// Returns the members after a change, and the power that all changes would then have moved.
+    fn with(&self, owner: Address, member: Option<Member>) -> (Vec<Member>, u128) {
+        let moved = self.moved + moved_power(self.member(owner), member.as_ref());
+        let mut members = self.members.clone();
+        match (members.iter().position(|member| member.owner == owner), member) {
+            (Some(position), Some(member)) => members[position] = member,
+            (Some(position), None) => drop(members.remove(position)),
+            (None, Some(member)) => members.push(member),
             (None, None) => {}
         }
+        (members, moved)
+    }
 
-        let new_total = total_power(&changed);
-        let limit = rules.change_limit(current.members.len(), old_total, new_total);
-        let within_a_third = !limit.can_halt(moved_so_far + moved) || planted(Bug::ChangeUnbounded);
-        let keeps_enough_members = changed.len() >= members.len() || changed.len() >= VALIDATORS_MIN;
-        let is_valid_set = changed.len() <= VALIDATORS_MAX && i64::try_from(new_total).is_ok();
+    fn remove_jailed(&mut self, jailed: &BTreeSet<Address>) {
+        self.members.retain(|member| !jailed.contains(&member.owner) || planted(Bug::JailedStays));
+        if self.members.is_empty() {
+            // Every member is jailed. That cannot happen, because jailing stops before a third of the power (E4). If it
+            // did, keeping the set would be better than a network without validators.
+            self.members.clone_from(&self.current.members);
+        }
+        self.moved = total_power(&self.current.members) - total_power(&self.members);
+    }
+
+    /// Removes a member from a set of any size, unless that reaches a third of the old power (E4).
+    fn expel(&mut self, owner: Address) {
+        let (members, moved) = self.with(owner, None);
+        let within_a_third =
+            !Thresholds::of(total_power(&self.current.members)).can_halt(moved) || planted(Bug::ExpulsionsUnbounded);
+        if within_a_third && limits_probation(&self.members, &members, &self.on_probation) {
+            self.members = members;
+            self.moved = moved;
+        }
+    }
+
+    /// Applies a change if it keeps all limits. Returns false otherwise.
+    fn change(&mut self, owner: Address, member: Option<Member>) -> bool {
+        let (members, moved) = self.with(owner, member);
+        let new_total = total_power(&members);
+
+        let limit = self.rules.change_limit(self.current.members.len(), total_power(&self.current.members), new_total);
+        let within_a_third = !limit.can_halt(moved) || planted(Bug::ChangeUnbounded);
+        let keeps_enough_members = members.len() >= self.members.len() || members.len() >= VALIDATORS_MIN;
+        let is_valid_set = members.len() <= VALIDATORS_MAX && i64::try_from(new_total).is_ok();
         let is_allowed = within_a_third
             && keeps_enough_members
             && is_valid_set
-            && limits_probation(&members, &changed, &on_probation)
-            && limits_each_member(&members, &changed);
+            && limits_probation(&self.members, &members, &self.on_probation)
+            && limits_each_member(&self.members, &members);
 
         if is_allowed {
-            moved_so_far += moved;
-            members = changed;
+            self.members = members;
+            self.moved = moved;
+        }
+        is_allowed
+    }
+}
+
+/// Applies the imposed changes to the current set, and then each wanted change that stays within the limits.
+pub(super) fn next_members(
+    current: &ValidatorSetRecord,
+    imposed: &Imposed,
+    mut wanted: Vec<RequestedChange>,
+    rules: Rules,
+) -> NextMembers {
+    let on_probation = wanted.iter().filter(|change| change.on_probation).map(|change| change.owner).collect();
+    let mut draft = Draft { current, on_probation, rules, members: current.members.clone(), moved: 0 };
+
+    draft.remove_jailed(&imposed.jailed);
+    for &(owner, _) in imposed.limits.iter().filter(|(_, limit)| *limit == 0) {
+        draft.expel(owner);
+    }
+    // A limit applies apart from its owner's request, which the owner could choose so that it never fits.
+    for &(owner, power) in imposed.limits.iter().filter(|(_, limit)| *limit > 0) {
+        if let Some(member) = draft.member(owner).cloned() {
+            draft.change(owner, Some(Member { power, ..member }));
+        }
+    }
+
+    let mut served = Vec::new();
+    let mut queued = Vec::new();
+    wanted.sort_by_key(|change| (change.rank, change.queued_at, change.owner));
+    for RequestedChange { owner, member, rank, .. } in wanted {
+        if draft.member(owner) == member.as_ref() {
+            continue;
+        }
+        if rank.is_some() && draft.change(owner, member) {
+            served.push(owner);
         } else {
             queued.push(owner);
         }
     }
-    NextMembers { members, queued }
+    NextMembers { members: draft.members, served, queued }
 }
 
 #[cfg(test)]
@@ -182,7 +218,7 @@ mod tests {
             queued_at,
             member: Some(member(owner, owner, power)),
             on_probation: false,
-            is_unpaid: false,
+            rank: Some(0),
         }
     }
 
@@ -192,7 +228,8 @@ mod tests {
 
     fn next(current: &ValidatorSetRecord, jailed: &[u8], wanted: Vec<RequestedChange>) -> (Vec<u8>, Vec<u8>) {
         let jailed = jailed.iter().map(|&owner| Address([owner; 32])).collect();
-        let NextMembers { members, queued } = next_members(current, &jailed, wanted, Protocol::LATEST.rules());
+        let imposed = Imposed { jailed, ..Imposed::default() };
+        let NextMembers { members, queued, .. } = next_members(current, &imposed, wanted, Protocol::LATEST.rules());
         (members.iter().map(|member| member.owner.0[0]).collect(), queued.iter().map(|owner| owner.0[0]).collect())
     }
 
@@ -203,7 +240,7 @@ mod tests {
         // Exactly a third of the old total is too much.
         assert_eq!(next(&set(&[1; 6]), &[], vec![join(7, 1, 2)]).1, [7]);
         let rotated = RequestedChange { member: Some(member(2, 99, 1)), ..join(2, 3, 0) };
-        let result = next_members(&four, &BTreeSet::new(), vec![rotated], Protocol::LATEST.rules());
+        let result = next_members(&four, &Imposed::default(), vec![rotated], Protocol::LATEST.rules());
         assert_eq!((result.members[1].consensus_key, result.members.len()), ([99; 32], 4));
     }
 
@@ -224,7 +261,7 @@ mod tests {
         assert_eq!(next(&one, &[], vec![join(2, 1, 50)]), (vec![1], vec![2]));
 
         let queued_in_version_6 =
-            |power| next_members(&one, &BTreeSet::new(), vec![join(2, 1, power)], Protocol::V6.rules()).queued.len();
+            |power| next_members(&one, &Imposed::default(), vec![join(2, 1, power)], Protocol::V6.rules()).queued.len();
         assert_eq!((queued_in_version_6(33), queued_in_version_6(34)), (0, 1));
     }
 
@@ -233,7 +270,7 @@ mod tests {
         let three = set(&[1; 3]);
         assert_eq!(next(&three, &[], vec![join(4, 1, 1), join(5, 2, 1)]), (vec![1, 2, 3, 4], vec![5]));
 
-        let before = next_members(&three, &BTreeSet::new(), vec![join(4, 1, 1)], Protocol::V6.rules());
+        let before = next_members(&three, &Imposed::default(), vec![join(4, 1, 1)], Protocol::V6.rules());
         assert_eq!(before.queued, [Address([4; 32])]);
     }
 
@@ -243,13 +280,32 @@ mod tests {
     }
 
     #[test]
-    fn repairs_come_before_older_requests_to_join() {
-        let wanted = || vec![join(6, 1, 1), RequestedChange { member: Some(member(2, 99, 1)), ..join(2, 8, 0) }];
-        let five = set(&[1; 5]);
-        assert_eq!(next(&five, &[], wanted()).1, [6]);
-        let removal = RequestedChange { queued_at: 9, ..leave(3) };
-        assert_eq!(next(&five, &[], wanted().into_iter().chain([removal]).collect()), (vec![1, 2, 4, 5], vec![2, 6]));
-        assert_eq!(next_members(&five, &BTreeSet::new(), wanted(), Protocol::V3.rules()).queued, [Address([2; 32])]);
+    fn the_lowest_rank_goes_first_and_a_request_without_one_waits() {
+        let ranked = |owner, queued_at, rank| RequestedChange { rank, ..join(owner, queued_at, 1) };
+        assert_eq!(next(&set(&[1; 4]), &[], vec![ranked(5, 1, Some(9)), ranked(6, 2, Some(8))]).1, [5]);
+        assert_eq!(next(&set(&[1; 4]), &[], vec![ranked(5, 1, None)]).1, [5]);
+    }
+
+    /// Returns the owners and powers after a jailing and these limits.
+    fn impose(powers: &[u64], jailed: &[u8], limits: &[(u8, u64)], wanted: Vec<RequestedChange>) -> Vec<(u8, u64)> {
+        let jailed = jailed.iter().map(|&owner| Address([owner; 32])).collect();
+        let limits = limits.iter().map(|&(owner, limit)| (Address([owner; 32]), limit)).collect();
+        let next = next_members(&set(powers), &Imposed { jailed, limits }, wanted, Rules::CURRENT);
+        next.members.iter().map(|member| (member.owner.0[0], member.power)).collect()
+    }
+
+    #[test]
+    fn expelled_and_jailed_members_leave_any_set_but_never_with_a_third_together() {
+        assert_eq!(impose(&[1; 4], &[], &[(4, 0)], vec![leave(4)]), [(1, 1), (2, 1), (3, 1)]);
+        assert_eq!(impose(&[1; 4], &[2], &[(4, 0)], vec![leave(4)]), [(1, 1), (3, 1), (4, 1)]);
+        assert_eq!(impose(&[1; 4], &[], &[(3, 0), (4, 0)], Vec::new()).len(), 3);
+        assert_eq!(impose(&[1; 7], &[2], &[(4, 0)], Vec::new()).len(), 5);
+        assert_eq!(impose(&[1; 3], &[], &[(3, 0)], Vec::new()).len(), 3);
+    }
+
+    #[test]
+    fn a_request_that_never_fits_does_not_keep_a_lower_limit_from_applying() {
+        assert_eq!(impose(&[10; 4], &[], &[(4, 2)], vec![leave(4)]), [(1, 10), (2, 10), (3, 10), (4, 2)]);
     }
 
     #[test]
@@ -280,7 +336,7 @@ mod tests {
                 let member = (power > 0).then(|| member(owner, key, power));
                 RequestedChange { member, ..join(owner, at, 0) }
             }).collect();
-            let next = next_members(&current, &BTreeSet::new(), wanted, Protocol::LATEST.rules()).members;
+            let next = next_members(&current, &Imposed::default(), wanted, Protocol::LATEST.rules()).members;
             let find = |members: &[Member], owner: u8| members.iter().find(|m| m.owner.0[0] == owner).cloned();
             let changed: u128 = (1..14)
                 .map(|owner| moved_power(find(&current.members, owner).as_ref(), find(&next, owner).as_ref())).sum();

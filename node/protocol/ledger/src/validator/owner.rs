@@ -10,6 +10,7 @@ use super::record::{Stake, Validator};
 use super::reputation::decode_turns;
 use super::standing::{Probation, Standing};
 use super::voting::Ballots;
+use crate::allowance::Allowances;
 use crate::stored::StorageError;
 
 /// What the ledger holds about an account as the owner of a validator.
@@ -27,6 +28,8 @@ pub struct OwnerState {
     pub ballots: Ballots,
     /// The chain's early cut-offs, which translate the eras of the stake into epochs.
     pub early: EarlyCutoffs,
+    /// All owners' allowances.
+    pub allowances: Allowances,
 }
 
 impl OwnerState {
@@ -34,7 +37,8 @@ impl OwnerState {
     pub fn entries(owner: Address) -> impl Iterator<Item = (Domain, EntryKey)> {
         let own = [Domain::Validator, Domain::Stake, Domain::Turns, Domain::Standing, Domain::Ballots];
         let early = (Domain::EarlyCutoffs, EntryKey::single(Domain::EarlyCutoffs));
-        own.into_iter().map(move |domain| (domain, EntryKey::of(domain, owner))).chain([early])
+        let allowances = (Domain::Allowances, Allowances::key());
+        own.into_iter().map(move |domain| (domain, EntryKey::of(domain, owner))).chain([early, allowances])
     }
 
     /// Loads one of the [`Self::entries`].
@@ -46,6 +50,7 @@ impl OwnerState {
             Domain::Standing => self.standing = Standing::decode(bytes)?,
             Domain::Ballots => self.ballots = Ballots::decode(bytes)?,
             Domain::EarlyCutoffs => self.early = EarlyCutoffs::decode(bytes)?,
+            Domain::Allowances => self.allowances = Allowances::decode(bytes)?,
             other => return Err(StorageError::Failed(format!("{other:?} entries are not part of an owner's state"))),
         }
         Ok(())
@@ -57,10 +62,10 @@ impl OwnerState {
         parts.map(|part| v1::Unbonding { epoch: self.early.earliest_epoch(part.era), amount: part.amount }).collect()
     }
 
-    /// Converts the state as of `height` to the response of `GetValidator`.
-    pub fn into_response(self, height: u64, stake_per_power: u64) -> v1::GetValidatorResponse {
+    /// Converts an owner's state as of `height` to the response of `GetValidator`.
+    pub fn into_response(self, owner: Address, height: u64, stake_per_power: u64) -> v1::GetValidatorResponse {
         let unbonding = self.unbonding();
-        let Self { validator, stake, turns, standing, ballots, .. } = self;
+        let Self { validator, stake, turns, standing, ballots, allowances, .. } = self;
         let unregistered = v1::GetValidatorResponse {
             height,
             reserved_stake: stake.reserved,
@@ -73,6 +78,7 @@ impl OwnerState {
             approvals: ballots.approvals.into_iter().map(approval_message).collect(),
             policy_vote: ballots.policy.map(v1::Policy::from),
             capacity_vote: ballots.capacity.map(v1::Capacity::from),
+            allowance: Some(allowances.of(owner)),
             ..Default::default()
         };
 

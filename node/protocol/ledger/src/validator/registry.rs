@@ -22,6 +22,7 @@ use super::stake::{read_stake, slash, supply_exceeded, write_stake};
 use super::standing::Standing;
 use super::versions;
 use super::voting::{Ballots, decode_capacity, decode_policy};
+use crate::allowance::Allowances;
 use crate::failure::Failure;
 use crate::stored::StorageError;
 use bizra_transaction::{Address, Equivocation, KeyProof, Operation, Verify};
@@ -131,6 +132,7 @@ pub struct Registry {
     /// Leader turns since the last scheduled cut-off.
     pub(super) turn_counts: TurnCounts,
     pub(super) early: EarlyCutoffs,
+    pub(crate) allowances: Allowances,
 }
 
 fn missing(what: &str) -> StorageError {
@@ -159,6 +161,7 @@ impl Registry {
             signals: BTreeMap::new(),
             turn_counts: TurnCounts::default(),
             early: EarlyCutoffs::default(),
+            allowances: Allowances::default(),
         }
     }
 
@@ -204,7 +207,18 @@ impl Registry {
         let mut registry = Self::empty(genesis);
         let mut parameters = None;
         let Self {
-            validators, standings, sets, approvals, ballots, policy, capacity, signals, turn_counts, early, ..
+            validators,
+            standings,
+            sets,
+            approvals,
+            ballots,
+            policy,
+            capacity,
+            signals,
+            turn_counts,
+            early,
+            allowances,
+            ..
         } = &mut registry;
 
         for entry in entries {
@@ -230,6 +244,7 @@ impl Registry {
                 domain if domain == Domain::Policy as u8 => *policy = decode_policy(&value)?,
                 domain if domain == Domain::Capacity as u8 => *capacity = decode_capacity(&value)?,
                 domain if domain == Domain::EarlyCutoffs as u8 => *early = EarlyCutoffs::decode(&value)?,
+                domain if domain == Domain::Allowances as u8 => *allowances = Allowances::decode(&value)?,
                 domain if domain == Domain::Signal as u8 => {
                     signals.insert(key.id(), versions::decode(&value)?);
                 }
@@ -253,6 +268,11 @@ impl Registry {
     /// The capacity in force.
     pub fn capacity(&self) -> Capacity {
         self.capacity
+    }
+
+    /// The owners' allowances.
+    pub fn allowances(&self) -> &Allowances {
+        &self.allowances
     }
 
     /// The parameters in force.
@@ -320,7 +340,7 @@ impl Registry {
     }
 
     /// Returns the owner at an index of a retained set.
-    pub(super) fn owner_of(&self, epoch: u64, index: u16) -> Option<Address> {
+    pub(crate) fn owner_of(&self, epoch: u64, index: u16) -> Option<Address> {
         self.member(epoch, index).map(|member| member.owner)
     }
 

@@ -13,7 +13,10 @@ use crate::stored::{Fields, StorageError};
 
 const VERSION: u8 = 1;
 
-/// The probation of a validator that joined by stake.
+/// The bit of the stored probation that holds [`Standing::is_vouched`].
+const IS_VOUCHED: u8 = 0x80;
+
+/// The probation of a validator that has joined the set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Probation {
@@ -40,6 +43,9 @@ pub struct Standing {
     pub power_limit: u64,
     /// Its validator's probation.
     pub probation: Probation,
+    /// Its member joined on probation with a limit that a quorum voted for. The limit of any other member on probation
+    /// dates from admission by stake, and ends if it leaves.
+    pub(super) is_vouched: bool,
     pub(super) kept: KeptPrice,
 }
 
@@ -69,7 +75,8 @@ impl Standing {
 
     fn encode(&self) -> Vec<u8> {
         let numbers = [self.power_limit, self.kept.stake, self.kept.power];
-        [VERSION, self.probation as u8].into_iter().chain(numbers.into_iter().flat_map(u64::to_be_bytes)).collect()
+        let probation = self.probation as u8 | if self.is_vouched { IS_VOUCHED } else { 0 };
+        [VERSION, probation].into_iter().chain(numbers.into_iter().flat_map(u64::to_be_bytes)).collect()
     }
 
     /// Reads the stored form.
@@ -79,7 +86,8 @@ impl Standing {
 
     fn read(mut fields: Fields<'_>) -> Option<Self> {
         fields.version(VERSION)?;
-        let probation = match fields.u8()? {
+        let stored = fields.u8()?;
+        let probation = match stored & !IS_VOUCHED {
             0 => Probation::None,
             1 => Probation::Serving,
             2 => Probation::Failed,
@@ -88,7 +96,7 @@ impl Standing {
         let power_limit = fields.u64()?;
         let kept = KeptPrice { stake: fields.u64()?, power: fields.u64()? };
         fields.end()?;
-        Some(Self { power_limit, probation, kept })
+        Some(Self { power_limit, probation, is_vouched: stored & IS_VOUCHED != 0, kept })
     }
 }
 

@@ -175,6 +175,14 @@ impl Registry {
         voters.into_keys().collect()
     }
 
+    /// True if a cut-off would adopt a vote on any subject.
+    pub(super) fn has_agreed_vote(&self, latest: &ValidatorSetRecord, rules: Rules) -> bool {
+        self.agreed_parameters(latest, rules).is_some()
+            || self.agreed(latest, |ballots| ballots.capacity).is_some()
+            || self.agreed(latest, |ballots| ballots.policy).is_some()
+            || !self.agreed_limits(latest).is_empty()
+    }
+
     /// Adopts the capacity, the policy and the power limits that have enough votes, and returns those limits.
     pub(super) fn adopt_ballots(
         &mut self,
@@ -243,7 +251,10 @@ impl Registry {
         let members = set.members.iter().map(|member| member.owner);
         for owner in self.standings.keys().copied().chain(members).collect::<Vec<_>>() {
             let limit = if by_approval { set.of_owner(&owner).map_or(0, |member| member.power) } else { 0 };
-            self.change_standing(owner, entries, |standing| standing.power_limit = limit)?;
+            self.change_standing(owner, entries, |standing| {
+                standing.power_limit = limit;
+                standing.is_vouched = false;
+            })?;
         }
         self.change_ballots(entries, |_, ballots| ballots.approvals.clear())
     }
@@ -290,6 +301,22 @@ impl Registry {
         Ok(())
     }
 
+    /// Returns the parameters that have enough votes.
+    fn agreed_parameters(&self, latest: &ValidatorSetRecord, rules: Rules) -> Option<Parameters> {
+        // An approval may predate the current protocol version and its rules.
+        let unbonding_min = if rules.legacy.shortens_unbonding { 0 } else { self.unbonding_min };
+        let updated = |approved: &Parameters| Parameters {
+            protocol_version: self.parameters.protocol_version,
+            unbonding_epochs: approved.unbonding_epochs.max(unbonding_min),
+            ..*approved
+        };
+
+        self.approvals.values().map(updated).find(|wanted| {
+            let approving = self.approvals.iter().filter(|(_, approved)| updated(approved) == *wanted);
+            is_supermajority(latest, approving.map(|(owner, _)| owner))
+        })
+    }
+
     /// Adopts the parameters that have enough votes.
     pub(super) fn adopt_parameters(
         &mut self,
@@ -297,18 +324,7 @@ impl Registry {
         rules: Rules,
         entries: &mut impl Entries,
     ) -> Result<(), StorageError> {
-        // An approval may predate the current protocol version and its rules.
-        let protocol_version = self.parameters.protocol_version;
-        let unbonding_min = if rules.legacy.shortens_unbonding { 0 } else { self.unbonding_min };
-        for approved in self.approvals.values_mut() {
-            approved.protocol_version = protocol_version;
-            approved.unbonding_epochs = approved.unbonding_epochs.max(unbonding_min);
-        }
-
-        let adopted = self.approvals.values().copied().find(|wanted| {
-            let approving = self.approvals.iter().filter(|(_, approved)| *approved == wanted);
-            is_supermajority(latest, approving.map(|(owner, _)| owner))
-        });
+        let adopted = self.agreed_parameters(latest, rules);
         if let Some(parameters) = adopted {
             if parameters.stake_per_power != self.parameters.stake_per_power && !rules.legacy.reprices_members {
                 self.keep_prices(latest, entries)?;
