@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use bizra_ledger::{Member, ValidatorSetRecord, ValidatorStatus};
+use bizra_ledger::{Member, Probation, ValidatorSetRecord, ValidatorStatus};
 use bizra_proto::policy::Admission;
 use bizra_simplex::Protocol;
 
@@ -22,6 +22,10 @@ pub enum ChangeKind {
     Leave,
     /// A validator left because it was jailed.
     Jailing,
+    /// A validator left because a quorum set its limit to zero.
+    Expulsion,
+    /// A cut-off found both a jailed and an expelled member.
+    ExpulsionWithJailing,
     /// A validator rotated its key.
     Rotation,
     /// A validator's power increased.
@@ -34,8 +38,17 @@ pub enum ChangeKind {
 
 impl ChangeKind {
     /// All kinds.
-    pub const ALL: [Self; 7] =
-        [Self::Join, Self::Leave, Self::Jailing, Self::Rotation, Self::Raise, Self::Lowering, Self::Wait];
+    pub const ALL: [Self; 9] = [
+        Self::Join,
+        Self::Leave,
+        Self::Jailing,
+        Self::Expulsion,
+        Self::ExpulsionWithJailing,
+        Self::Rotation,
+        Self::Raise,
+        Self::Lowering,
+        Self::Wait,
+    ];
 
     /// Name in reports.
     pub fn name(self) -> &'static str {
@@ -43,6 +56,8 @@ impl ChangeKind {
             Self::Join => "join",
             Self::Leave => "leave",
             Self::Jailing => "jailing",
+            Self::Expulsion => "expulsion",
+            Self::ExpulsionWithJailing => "expulsion_with_jailing",
             Self::Rotation => "rotation",
             Self::Raise => "raise",
             Self::Lowering => "lowering",
@@ -72,7 +87,10 @@ impl Turnover {
 
     /// Returns the number of changes that took effect.
     pub fn changes(&self) -> u64 {
-        self.by_kind().filter(|(turn, _)| *turn != ChangeKind::Wait).map(|(_, count)| count).sum()
+        self.by_kind()
+            .filter(|(turn, _)| !matches!(turn, ChangeKind::Wait | ChangeKind::ExpulsionWithJailing))
+            .map(|(_, count)| count)
+            .sum()
     }
 
     /// Returns each kind with its count.
@@ -143,7 +161,15 @@ impl Audit {
         let validator = |member: &Member| ledger.validator(owner(member));
         let is_jailed =
             |member: &Member| validator(member).is_some_and(|known| known.status == ValidatorStatus::Jailed);
-        let remaining: Vec<&Member> = present.members.iter().filter(|member| !is_jailed(member)).collect();
+        let has_expulsions = ledger.protocol() >= Protocol::V8 && ledger.policy().admission == Admission::Approval;
+        let is_expelled =
+            |member: &Member| has_expulsions && ledger.standing(owner(member)).power_limit == 0 && !is_jailed(member);
+        let is_removed =
+            |member: &Member| is_jailed(member) || (is_expelled(member) && next.of_owner(&member.owner).is_none());
+        if present.members.iter().any(is_jailed) && present.members.iter().any(is_expelled) {
+            self.turnover.count(ChangeKind::ExpulsionWithJailing);
+        }
+        let remaining: Vec<&Member> = present.members.iter().filter(|member| !is_removed(member)).collect();
         let (old, left, new) = (total(&present.members), total(remaining.iter().copied()), total(&next.members));
 
         // E3: the total power that joined, left, rotated its key or changed.
@@ -156,7 +182,11 @@ impl Audit {
                 Some(after) => before.power.abs_diff(after.power).into(),
             };
             let Some(after) = after else {
-                self.turnover.count(if is_jailed(before) { ChangeKind::Jailing } else { ChangeKind::Leave });
+                self.turnover.count(match before {
+                    _ if is_jailed(before) => ChangeKind::Jailing,
+                    _ if is_expelled(before) => ChangeKind::Expulsion,
+                    _ => ChangeKind::Leave,
+                });
                 continue;
             };
             if after.consensus_key != before.consensus_key {
@@ -172,8 +202,11 @@ impl Audit {
         for after in next.members.iter().filter(|member| present.of_owner(&member.owner).is_none()) {
             changed += u128::from(after.power);
             self.turnover.count(ChangeKind::Join);
+            if ledger.protocol() >= Protocol::V8 && ledger.standing(owner(after)).probation != Probation::Serving {
+                report_violation(format!("E8: {} joins without probation", owner(after)));
+            }
         }
-        // Jailing is exempt from the limit on the new total, which the jailing itself reduces.
+        // Jailings and expulsions are exempt from the limit on the new total, which they reduce themselves.
         let only_jailed = changed == old - left;
         // A set of fewer than four is exempt from the limit on the old total.
         let may_grow = present.members.len() < 4 && ledger.protocol() >= Protocol::V7;
@@ -183,7 +216,10 @@ impl Audit {
             report_violation(format!("E3: power {changed} changed between totals {old} and {new}"));
         }
 
-        // E4, apart from the effects of jailing: four validators remain, and none reaches a third of the power.
+        // E4: they remove less than a third. Apart from them, four validators remain, and none reaches a third.
+        if 3 * (old - left) >= old {
+            report_violation(format!("E4: jailings and expulsions leave power {left} of {old}"));
+        }
         if next.members.len() < remaining.len().min(4) {
             report_violation(format!("E4: {} validators of {} are left", next.members.len(), remaining.len()));
         }

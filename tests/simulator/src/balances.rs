@@ -33,7 +33,7 @@ impl Balances {
                 && let Ok(transaction) = Transaction::decode(bytes)
                 && !self.seen.contains(bytes)
             {
-                self.pay(version, block.height.0, &transaction);
+                self.pay(version, block.height.0, ledger.policy().minimum_fee, &transaction);
                 if version < Version(3) {
                     self.seen.insert(bytes.to_vec());
                 }
@@ -50,16 +50,17 @@ impl Balances {
         CLIENTS.filter(differs).map(tell).collect()
     }
 
-    fn pay(&mut self, version: Version, height: u64, transaction: &Transaction<'_>) {
+    fn pay(&mut self, version: Version, height: u64, minimum_fee: u64, transaction: &Transaction<'_>) {
         let Action::Transfer { recipient, amount, .. } = transaction.action else { return };
         let (sender, terms) = (transaction.sender, &transaction.terms);
         let Some(&(money, nonce)) = self.balances.get(&sender) else { return };
-        if height > terms.expiry_height || nonce != terms.nonce || money < terms.fee {
+        let fee = if version >= Version(8) { minimum_fee } else { terms.fee };
+        if height > terms.expiry_height || nonce != terms.nonce || money < fee {
             return;
         }
-        let pays = money - terms.fee >= amount;
+        let pays = money - fee >= amount;
         if pays || version >= Version(3) {
-            self.balances.insert(sender, (money - terms.fee - if pays { amount } else { 0 }, nonce + 1));
+            self.balances.insert(sender, (money - fee - if pays { amount } else { 0 }, nonce + 1));
         }
         if pays && let Some(purse) = self.balances.get_mut(&recipient) {
             purse.0 += amount;

@@ -8,7 +8,7 @@ use bizra_simulator::model::{self, Bounds};
 use bizra_simulator::pace::{self, Pace};
 use bizra_simulator::scale::{self, Case, Row};
 use bizra_simulator::twins::{self, Selection};
-use bizra_simulator::{Behavior, campaign, catch_up, clients};
+use bizra_simulator::{Behavior, campaign, catch_up, clients, customers};
 use clap::Subcommand;
 use serde_json::json;
 
@@ -36,6 +36,15 @@ pub(crate) enum Command {
     Clients {
         /// Number of runs.
         #[arg(long, default_value_t = 10_000)]
+        seeds: u64,
+        /// First seed.
+        #[arg(long, default_value_t = 1)]
+        start: u64,
+    },
+    /// Let hostile customers and one hostile member attack the allowances of the honest members.
+    Customers {
+        /// Number of runs.
+        #[arg(long, default_value_t = 200)]
         seeds: u64,
         /// First seed.
         #[arg(long, default_value_t = 1)]
@@ -110,6 +119,7 @@ pub(crate) fn run(command: Command) -> ExitCode {
             run_model(Bounds { views, byzantine, crashes, depth: 0 }, jobs, Duration::from_secs(seconds))
         }
         Command::Clients { seeds, start } => run_clients(start, seeds),
+        Command::Customers { seeds, start } => run_customers(start, seeds),
         Command::Determinism { seeds, start, jobs } => run_twice(start, seeds, jobs),
         Command::CatchUp { seeds, start } => run_catch_up(start, seeds),
         Command::Scale { out, blocks } => run_scale(out, blocks),
@@ -210,18 +220,30 @@ fn run_twins(validators: usize, twins: usize, sample: Option<u64>, seed: u64, jo
 fn run_clients(start: u64, seeds: u64) -> bool {
     let summary = clients::run(start..start.saturating_add(seeds));
     println!("client runs       {seeds} (from {start})");
+    println!("hash              {:016x}", summary.hash);
+    print_model(&summary.counts(), &summary.violations, seeds)
+}
+
+fn run_customers(start: u64, seeds: u64) -> bool {
+    let summary = customers::run(start..start.saturating_add(seeds));
+    println!("customer runs     {seeds} (from {start})");
+    println!("most used         {} of an honest allowance", summary.honest_use_max);
+    print_model(&summary.counts(), &summary.violations, seeds)
+}
+
+/// Prints the results of a model's runs. Returns true if they cover every case and have no violation.
+fn print_model(counts: &[(&str, u64)], violations: &[(u64, String)], seeds: u64) -> bool {
     let mut is_covered = true;
-    for (name, count) in summary.counts() {
+    for &(name, count) in counts {
         let is_missing = count == 0 && seeds >= campaign::COVERING_SEEDS;
         println!("{name:<17} {count}{}", if is_missing { " MISSING: the model does not test it" } else { "" });
         is_covered &= !is_missing;
     }
-    for (seed, violation) in summary.violations.iter().take(10) {
+    for (seed, violation) in violations.iter().take(10) {
         println!("VIOLATION         seed {seed}: {violation}");
     }
-    println!("violations        {}", summary.violations.len());
-    println!("hash              {:016x}", summary.hash);
-    is_covered && summary.violations.is_empty()
+    println!("violations        {}", violations.len());
+    is_covered && violations.is_empty()
 }
 
 fn run_twice(start: u64, seeds: u64, jobs: u64) -> bool {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bizra_chain::{Batch, Member, PublicKey};
 use bizra_driver::signing_record::{BLOCK_BYTES, BlockWrite};
-use bizra_driver::{Change, Disk, DiskError, Executable, Recovered};
+use bizra_driver::{Change, Disk, DiskError, Executable, Owner, Recovered};
 use bizra_simplex::types::{Digest, Epoch, Height};
 use bizra_simplex::{Block, Certificate, Checkpoint, Version};
 
@@ -44,6 +44,8 @@ struct Inner {
     aside: Option<Store>,
     /// The height of a checkpoint whose receipts root is wrong.
     divergence: Option<Height>,
+    /// A Byzantine validator sends and lists batches whatever the allowances are.
+    ignores_overdrafts: bool,
 }
 
 /// The ways in which an operation can fail.
@@ -81,7 +83,13 @@ impl SimulatedDisk {
             copy: None,
             aside: None,
             divergence: None,
+            ignores_overdrafts: false,
         })))
+    }
+
+    /// Hides from the driver that any owner is overdrawn.
+    pub(crate) fn ignore_overdrafts(&self) {
+        self.0.borrow_mut().ignores_overdrafts = true;
     }
 
     /// Schedules a failure after `after` further operations of its kind.
@@ -405,6 +413,19 @@ impl Disk for SimulatedDisk {
         let members = self.read(|store| store.ledger.voters(epoch))?;
         self.0.borrow_mut().named.extend(members.clone().map(|members| (epoch, members)));
         Ok(members)
+    }
+
+    fn owners(&self, epoch: Epoch) -> Result<Option<Vec<Owner>>, DiskError> {
+        let owners =
+            |store: &Store| Some(store.ledger.set(epoch.0)?.members.iter().map(|it| Owner(it.owner.0)).collect());
+        Ok(self.with(owners))
+    }
+
+    fn overdrawn(&self) -> Vec<Owner> {
+        if self.0.borrow().ignores_overdrafts {
+            return Vec::new();
+        }
+        self.with(|store| store.ledger.allowances().overdrawn().map(|owner| Owner(owner.0)).collect())
     }
 
     // The driver polls this and the snapshot in most turns. If they could fail, few read errors would hit other reads.

@@ -149,6 +149,8 @@ faults! {
     SmallOrderSender = "small_order_sender",
     /// A hostile owner requested one more change of its validator, or reversed one.
     RepeatedChange = "repeated_change",
+    /// The honest owners voted to expel a member.
+    ExpulsionVote = "expulsion_vote",
     /// The snapshot of a cut-off was slow on all nodes.
     SlowSnapshot = "slow_snapshot",
     /// A checkpoint was slow to seal on all nodes.

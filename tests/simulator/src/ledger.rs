@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bizra_chain::{Batch, Member, PublicKey};
 use bizra_ledger::{
-    Account, BlockAccounts, BlockEnvironment, Domain, Entries, EntryKey, Executed, LeaderRecord, Ordered,
-    RECEIPT_BLOCKS, RECENT_BLOCKS, Registry, Skip, Stake, Standing, State, StorageError, Validator, ValidatorSetRecord,
-    is_reported,
+    Account, Allowances, Ballots, BlockAccounts, BlockEnvironment, Domain, Entries, EntryKey, Executed, LeaderRecord,
+    Ordered, Origin, RECEIPT_BLOCKS, RECENT_BLOCKS, Registry, Skip, Stake, Standing, State, StorageError, Validator,
+    ValidatorSetRecord, is_reported,
 };
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
@@ -137,7 +137,7 @@ impl Ledger {
         let account = Account { balance: BALANCE, ..Account::default() };
         let accounts: BTreeMap<Address, Account> =
             (0..FUNDED_TRADERS.end).map(|number| (address(number), account)).collect();
-        Self {
+        let mut ledger = Self {
             keys,
             genesis_hash,
             book,
@@ -152,7 +152,34 @@ impl Ledger {
             protocol: schedule.first(),
             crowded_out_member: false,
             broken: None,
+        };
+        ledger.overdraw(schedule.overdrafts());
+        ledger
+    }
+
+    /// Gives these owners negative allowances. No run orders enough transactions to use up a whole one.
+    fn overdraw(&mut self, overdrafts: &[(usize, i64)]) {
+        if overdrafts.is_empty() {
+            return;
         }
+
+        let mut stored = vec![1];
+        for (owner, allowance) in overdrafts {
+            stored.extend(address(*owner).0);
+            stored.extend(allowance.to_be_bytes());
+        }
+        self.book.entries.insert(Allowances::key(), stored);
+        self.reopen();
+    }
+
+    pub(crate) fn allowances(&self) -> &Allowances {
+        self.registry.allowances()
+    }
+
+    /// The votes of an account that have not taken effect, as stored.
+    pub(crate) fn ballots(&self, owner: usize) -> Ballots {
+        let value = self.entry(&EntryKey::of(Domain::Ballots, address(owner)));
+        value.and_then(|bytes| Ballots::decode(bytes).ok()).unwrap_or_default()
     }
 
     /// Reloads the validator registry from the stored entries, as a starting process does.
@@ -179,7 +206,7 @@ impl Ledger {
     fn run(&mut self, block: &Block, batches: &[Batch]) -> Result<Executed, StorageError> {
         let height = block.height.0;
         let Self { keys, genesis_hash, book, accounts, receipts, registry, sums, recent, .. } = self;
-        let transactions: Vec<Ordered<'_>> = batches.iter().filter_map(|batch| ordered(&batch.payload)).collect();
+        let transactions: Vec<Ordered<'_>> = batches.iter().filter_map(ordered).collect();
         let verify = |key: [u8; 32], signature: Signature, message: &[u8]| {
             let node = node_of(key);
             let is_dead = DEAD_KEYS.contains(&node) && signature == dead_key_signature(message);
@@ -378,9 +405,9 @@ pub(crate) fn name_of(owner: usize) -> String {
     format!("v{owner}")
 }
 
-/// Returns the payload's transaction, if it has one. The ledger ignores other payloads.
-pub(crate) fn ordered(payload: &[u8]) -> Option<Ordered<'_>> {
-    let (header, bytes) = payload.split_at_checked(PAYLOAD_HEADER)?;
+/// Returns the batch's transaction, if it has one. The ledger ignores other payloads.
+pub(crate) fn ordered(batch: &Batch) -> Option<Ordered<'_>> {
+    let (header, bytes) = batch.payload.split_at_checked(PAYLOAD_HEADER)?;
     let is_one = header.first() == Some(&VALID_PAYLOAD) && AnyTransaction::decode_any(bytes).is_ok();
-    is_one.then_some(Ordered { batch: 0, offset: 0, trace: TraceId::default(), bytes })
+    is_one.then_some(Ordered { batch: 0, origin: Origin::of(batch), offset: 0, trace: TraceId::default(), bytes })
 }

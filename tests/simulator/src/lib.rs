@@ -39,6 +39,9 @@
 //! changing its validator, and Byzantine leaders misplace boundaries. The oracle checks the height of every cut-off, the
 //! budgets, and the unbonding period in blocks. An early epoch and an exhausted budget must occur, like a fault.
 //!
+//! In some networks, the honest owners also expel members, and in some the Byzantine owners begin overdrawn (D10).
+//! [`customers`] is a separate model for the allowances of honest owners.
+//!
 //! # Assets
 //!
 //! In every run, traders use the actions of protocol version 5, and the oracle checks them against the model in
@@ -57,15 +60,18 @@ pub mod absence;
 mod accounts;
 mod accusing;
 mod adversary;
+mod allowance_audit;
 pub mod assets;
 mod audit;
 mod balances;
 pub mod campaign;
 pub mod catch_up;
 pub mod clients;
+pub mod customers;
 mod cutoff_audit;
 mod disk;
 mod disruptions;
+mod expulsions;
 mod falsify;
 mod faults;
 mod hostile;

@@ -91,8 +91,12 @@ impl Node {
         let ledger = Ledger::genesis(schedule, Arc::clone(&book), genesis_hash);
         let binding = Binding { genesis_hash, volume: Digest(public_key), public_key };
         let keys = NodeKeys::new(book, index, votes);
+        let disk = SimulatedDisk::new(genesis.clone(), ledger, schedule.blocks(), SigningRecord::create(&binding));
+        if scenario.behaviors(index).is_some() {
+            disk.ignore_overdrafts();
+        }
         Self {
-            disk: SimulatedDisk::new(genesis.clone(), ledger, schedule.blocks(), SigningRecord::create(&binding)),
+            disk,
             settings,
             binding,
             votes,

@@ -11,16 +11,19 @@ use std::sync::Arc;
 use bizra_chain::{Batch, Member};
 use bizra_driver::Change;
 use bizra_driver::wire::PeerMessage;
+use bizra_ledger::Executed;
 use bizra_simplex::types::{Digest, Epoch, View};
 use bizra_simplex::{Block, Certificate, Message, Protocol, SignedVote, Version, Vote, VoteKind};
 
+use crate::accounts::address;
+use crate::allowance_audit::AllowanceAudit;
 use crate::assets::AssetAudit;
 use crate::audit::{Audit, Turnover};
 use crate::balances::Balances;
 use crate::cutoff_audit::CutoffAudit;
 use crate::keys::KeyBook;
 use crate::leaders::{Leaders, Turns};
-use crate::ledger::Ledger;
+use crate::ledger::{Ledger, ordered};
 use crate::node::EPOCH_START;
 use crate::payloads::is_valid_payload;
 pub use crate::payloads::{NEWER_PAYLOAD, VALID_PAYLOAD};
@@ -112,6 +115,7 @@ pub struct Oracle {
     audit: Audit,
     cutoffs: CutoffAudit,
     unbonding: UnbondingAudit,
+    allowances: AllowanceAudit,
     balances: Balances,
     assets: AssetAudit,
     /// The block from which each epoch starts.
@@ -152,6 +156,7 @@ impl Oracle {
             audit: Audit::new(&schedule, &ledger),
             cutoffs: CutoffAudit::new(&schedule, &ledger),
             unbonding: UnbondingAudit::new(&schedule),
+            allowances: AllowanceAudit::new(schedule.overdrafts().iter().map(|(owner, debt)| (address(*owner), *debt))),
             balances: Balances::new(&ledger),
             assets: AssetAudit::new(genesis_hash, &ledger),
             ledger,
@@ -492,6 +497,9 @@ impl Oracle {
         if let Some(executed) = executed {
             found.extend(self.assets.block(version, batches, &executed, &self.ledger));
             found.extend(self.cutoffs.block(version, block, &executed, &self.ledger));
+            if version >= Version(8) {
+                found.extend(self.audit_allowances(block, batches, &executed));
+            }
         }
         if let Some(set) = self.ledger.set_at_cutoff(block.height.0) {
             let is_bad = |node: usize| !self.honest.get(node).copied().unwrap_or(false);
@@ -504,6 +512,28 @@ impl Oracle {
         for what in found {
             self.accuse(time, node, what);
         }
+    }
+
+    /// D8, D10: checks the block that the ledger has just executed.
+    fn audit_allowances(&mut self, block: &Block, batches: &[Batch], executed: &Executed) -> Vec<String> {
+        let mut found = Vec::new();
+        let mut transactions = Vec::new();
+        for batch in batches {
+            let Some(&owner) = self.schedule.owners(batch.epoch).get(usize::from(batch.origin.0)) else { continue };
+            found.extend(self.allowances.batch(address(owner), block.height.0));
+            transactions.extend(ordered(batch).map(|transaction| (address(owner), transaction)));
+        }
+
+        // No simulated vote changes the minimum fee.
+        let minimum_fee = self.ledger.policy().minimum_fee;
+        found.extend(self.allowances.block(
+            block.height.0,
+            minimum_fee,
+            &transactions,
+            executed,
+            self.ledger.allowances(),
+        ));
+        found
     }
 
     /// Checks an honest node's ledger against the reference at the same height.

@@ -90,6 +90,7 @@ pub fn scenario(seed: u64, behaviors: &[Behavior]) -> Scenario {
         hostile_accounts: false,
         hostile_owner: None,
         adopts_approval: false,
+        expels: false,
         clients_pause: false,
         skews: vec![0; powers.len()],
         drifts: vec![0; powers.len()],

@@ -30,6 +30,7 @@ pub(crate) enum Scheduled {
     Payload,
     Order,
     HostileChange,
+    Expulsion,
     HostileRequest,
     TraderRequest,
     Attack { node: usize },

@@ -81,6 +81,13 @@ const LONG_RUN_MIN: u64 = 300_000;
 /// cut-offs (E9).
 const LONG_ERAS: u64 = 450;
 
+/// The number of networks in a thousand whose owners expel members, and whose Byzantine owners begin overdrawn.
+const EXPELLING: u64 = 400;
+const OVERDRAWN: u64 = 120;
+
+/// The largest initial debt of an owner, in transactions.
+const OVERDRAFT_MAX: u64 = 1_500;
+
 /// The parameters of one run.
 #[derive(Clone, Debug)]
 pub struct Scenario {
@@ -115,6 +122,8 @@ pub struct Scenario {
     pub hostile_owner: Option<usize>,
     /// Whether honest owners vote for admission by approval once the protocol version allows it.
     pub adopts_approval: bool,
+    /// Whether honest owners vote to expel members.
+    pub expels: bool,
     /// Wall clock error of each node, in milliseconds.
     pub skews: Vec<i64>,
     /// The rate error of each node's clocks, in parts per million.
@@ -193,7 +202,7 @@ impl Scenario {
         let admission = governance.pick(&[Admission::Stake, Admission::Approval]);
         let policy = Policy { admission, minimum_fee: governance.below(2) };
         let old_versions: &[Protocol] =
-            if has_long_eras { &[Protocol::V6] } else { &[Protocol::V1, Protocol::V1, Protocol::V4] };
+            if has_long_eras { &[Protocol::V6, Protocol::V7] } else { &[Protocol::V1, Protocol::V1, Protocol::V4] };
         let first = if old { governance.pick(old_versions) } else { Protocol::LATEST };
         let schedule =
             schedule.beginning_with(first).with_policy(if first >= Protocol::V4 { policy } else { Policy::default() });
@@ -256,6 +265,7 @@ impl Scenario {
             clients_pause: true,
             hostile_accounts: true,
             hostile_owner: None,
+            expels: false,
             adopts_approval: admission == Admission::Approval,
             payload_interval: if local { 20 } else { random.pick(&[20, 100, 400, 2_000]) },
             skews,
@@ -279,7 +289,20 @@ impl Scenario {
         if has_long_eras {
             scenario.attack_early_cutoffs(early);
         }
+
+        let version_8 = &mut Random::new(seed ^ 0xa110_0a8c);
+        scenario.expels = version_8.chance(EXPELLING);
+        if first == Protocol::LATEST && version_8.chance(OVERDRAWN) {
+            scenario.overdraw_byzantine_owners(version_8);
+        }
         scenario
+    }
+
+    /// Begins after a flood of the Byzantine validators, whose debts some runs repay.
+    fn overdraw_byzantine_owners(&mut self, random: &mut Random) {
+        let debt = |random: &mut Random| random.between(1, OVERDRAFT_MAX).cast_signed();
+        let overdrafts = self.byzantine.iter().map(|(owner, _)| (*owner, -debt(random))).collect();
+        self.schedule = self.schedule.clone().with_overdrafts(overdrafts);
     }
 
     /// Lets the Byzantine validators misplace boundaries, and usually adds a hostile owner.

@@ -31,6 +31,7 @@ pub struct Schedule {
     named: Arc<Mutex<Vec<Named>>>,
     first: Protocol,
     policy: Policy,
+    overdrafts: Vec<(usize, i64)>,
 }
 
 /// The public key of a node.
@@ -57,6 +58,7 @@ impl Schedule {
             named: Arc::new(Mutex::new(vec![genesis])),
             first: Protocol::LATEST,
             policy: Policy::default(),
+            overdrafts: Vec::new(),
         }
     }
 
@@ -75,6 +77,16 @@ impl Schedule {
     #[must_use]
     pub fn with_policy(self, policy: Policy) -> Self {
         Self { policy, ..self }
+    }
+
+    /// Lets these owners begin with these negative allowances.
+    #[must_use]
+    pub fn with_overdrafts(self, overdrafts: Vec<(usize, i64)>) -> Self {
+        Self { overdrafts, ..self }
+    }
+
+    pub(crate) fn overdrafts(&self) -> &[(usize, i64)] {
+        &self.overdrafts
     }
 
     /// The policy of the genesis.

@@ -393,6 +393,7 @@ impl World {
             Scheduled::Payload => self.inject(),
             Scheduled::Order => self.order(),
             Scheduled::HostileChange => self.hostile_change(),
+            Scheduled::Expulsion => self.expel(),
             Scheduled::HostileRequest => self.hostile_request(),
             Scheduled::TraderRequest => self.trader_request(),
             Scheduled::Repentance { node } => {

@@ -39,7 +39,7 @@ impl AssetAudit {
     ) -> Vec<String> {
         let mut differences = Differences { height: ledger.height(), found: Vec::new() };
         let mut has_traders = false;
-        for (place, ordered) in batches.iter().filter_map(|batch| ordered(&batch.payload)).enumerate() {
+        for (place, ordered) in batches.iter().filter_map(ordered).enumerate() {
             let Ok(transaction) = AnyTransaction::decode_any(ordered.bytes) else { continue };
             if !self.model.accounts.contains_key(&transaction.sender) {
                 continue;
@@ -137,6 +137,8 @@ fn outcome(executed: &Executed, place: usize) -> Option<Outcome> {
         match *effect {
             Effect::EntriesCharged { amount } => charged += u128::from(amount),
             Effect::AssetCreated { asset } => created.push(asset),
+            // The comparison of the balances covers it.
+            Effect::FeePaid { .. } => {}
             _ => return None,
         }
     }

@@ -57,6 +57,10 @@ pub(super) struct Model {
     pub(super) assets: BTreeMap<AssetId, Asset>,
     /// How often a payment has emptied an account that stays in the state.
     pub(super) emptied: u64,
+    /// The parts of the current transaction's fee that can still pay for an emptied account: one that is paid, and one
+    /// that its cap allows (A9).
+    pub(super) spare_fee: u64,
+    pub(super) spare_cap: u64,
 }
 
 fn fail_if(is_broken: bool, failure: Failure) -> Result<(), Failure> {
@@ -122,11 +126,14 @@ impl Model {
         if let Some(skip) = self.skip(transaction, version, height) {
             return (Outcome::Skipped(skip), self.clone());
         }
+        let due = self.fee_due(transaction, version);
         let included = || {
             let mut model = self.clone();
+            model.spare_fee = due;
+            model.spare_cap = transaction.terms.fee - due;
             let sender = model.account(transaction.sender);
             sender.nonce += 1;
-            sender.coins -= u128::from(transaction.terms.fee);
+            sender.coins -= u128::from(due);
             model
         };
         let mut next = included();
@@ -135,6 +142,20 @@ impl Model {
         }
         let created = next.assets.keys().skip(self.assets.len()).copied().collect();
         (Outcome::Applied(next.entry_units() - self.entry_units(), created), next)
+    }
+
+    fn fee_due(&self, transaction: &AnyTransaction<'_>, version: Version) -> u64 {
+        if version >= Version(8) { transaction.terms.fee.min(self.minimum_fee) } else { transaction.terms.fee }
+    }
+
+    fn charge_emptied(&mut self, sender: Address) -> Result<(), Failure> {
+        self.emptied += 1;
+        if self.spare_fee > 0 {
+            self.spare_fee -= 1;
+            return Ok(());
+        }
+        self.spare_cap = self.spare_cap.checked_sub(1).ok_or(Failure::FeeRequired)?;
+        self.spend(sender, 1).or(Err(Failure::FeeRequired))
     }
 
     fn skip(&self, transaction: &AnyTransaction<'_>, version: Version, height: u64) -> Option<Skip> {
@@ -146,7 +167,7 @@ impl Model {
             (terms.nonce > sender.nonce, Skip::Early),
             (genesis_hash.is_some_and(|hash| hash != self.genesis_hash || version < Version(5)), Skip::Unauthorized),
             (!self.authorizes(transaction.sender, transaction.signers()), Skip::Unauthorized),
-            (sender.coins < terms.fee.into(), Skip::Unpaid),
+            (sender.coins < self.fee_due(transaction, version).into(), Skip::Unpaid),
             (*sender == Account::default(), Skip::UnknownSender),
             (terms.fee < self.minimum_fee, Skip::FeeTooLow),
         ];
@@ -158,8 +179,7 @@ impl Model {
         let mut step = |action: &PartyAction| {
             fail_if(!before.authorizes(action.party, transaction.signers()), Failure::PartyUnauthorized)?;
             let units = self.entry_units();
-            self.act(action, transaction.signers())?;
-            fail_if(self.emptied - before.emptied > transaction.terms.fee, Failure::FeeRequired)?;
+            self.act(action, sender, transaction.signers())?;
             self.spend(sender, self.entry_units() - units).or(Err(Failure::EntryChargeUnpaid))
         };
         let result = match transaction.action {
@@ -178,14 +198,17 @@ impl Model {
         result.map_err(|failure| (failure, None))
     }
 
-    fn act(&mut self, action: &PartyAction, signers: &[Address]) -> Result<(), Failure> {
+    fn act(&mut self, action: &PartyAction, sender: Address, signers: &[Address]) -> Result<(), Failure> {
         let party = action.party;
         match action.instruction {
             Instruction::Pay { asset: AssetId::COIN, recipient, amount } => {
                 self.spend(party, amount.into())?;
-                self.account(recipient).coins += u128::from(amount);
                 let payer = &self.accounts[&party];
-                self.emptied += u64::from(amount > 0 && payer.coins == 0 && (payer.nonce > 0 || payer.keys.is_some()));
+                let stays = payer.nonce > 0 || payer.keys.is_some();
+                if amount > 0 && party != recipient && payer.coins == 0 && stays {
+                    self.charge_emptied(sender)?;
+                }
+                self.account(recipient).coins += u128::from(amount);
             }
             Instruction::Pay { asset, recipient, amount } => {
                 let asset = self.asset(asset)?;

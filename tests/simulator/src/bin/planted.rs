@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use bizra_simplex::planted::{Bug, plant_on_thread};
 use bizra_simulator::campaign::{cpu_nanoseconds, run_scenario};
-use bizra_simulator::{Scenario, Trace, catch_up, clients, pace};
+use bizra_simulator::{Scenario, Trace, catch_up, clients, customers, pace};
 use clap::Parser;
 
 const EXAMPLES: &str = "\
@@ -109,6 +109,9 @@ fn violation_of(bug: Bug, seed: u64) -> Option<String> {
         | Bug::OneNodeBelieved
         | Bug::PendingRivalWins
         | Bug::EarlierVersionIgnored => clients::run(seed..seed + 1).violations.pop().map(|(_, violation)| violation),
+        Bug::FeeCapIgnored | Bug::ExemptionsFree | Bug::ExpiryRisked | Bug::NeverCautious => {
+            customers::run(seed..seed + 1).violations.pop().map(|(_, violation)| violation)
+        }
         Bug::RequestsRepeated => catch_up::Case::new(seed).run().violations.into_iter().next(),
         _ => campaign_violation(seed),
     }

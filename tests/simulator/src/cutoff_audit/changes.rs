@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use bizra_ledger::{Member, Probation, Validator, ValidatorSetRecord, ValidatorStatus};
+use bizra_ledger::{Ballots, Member, Probation, Validator, ValidatorSetRecord, ValidatorStatus};
 use bizra_proto::policy::Admission;
+use bizra_simplex::Protocol;
 
 use crate::accounts::{ACCOUNTS, account_of, address};
 use crate::ledger::{Ledger, STAKE_PER_POWER};
@@ -40,6 +41,41 @@ fn owner_of(member: &Member) -> Option<usize> {
 pub(super) fn changed_owners(before: &ValidatorSetRecord, after: &ValidatorSetRecord) -> BTreeSet<usize> {
     let owners = before.members.iter().chain(&after.members).filter_map(owner_of);
     owners.filter(|owner| seat_in(before, *owner) != seat_in(after, *owner)).collect()
+}
+
+/// Returns the owners whose key differs between two sets. No quorum imposes such a change.
+pub(super) fn rotated_owners(before: &ValidatorSetRecord, after: &ValidatorSetRecord) -> BTreeSet<usize> {
+    let keys = |owner: usize| seat_in(before, owner).zip(seat_in(after, owner));
+    let is_rotated = |owner: &usize| keys(*owner).is_some_and(|(old, new)| old.key != new.key);
+    changed_owners(before, after).into_iter().filter(is_rotated).collect()
+}
+
+/// Returns a reason for which a checkpoint must be a cut-off that no budget pays for.
+pub(super) fn free_cause(latest: &ValidatorSetRecord, ledger: &Ledger) -> Option<&'static str> {
+    let members = || latest.members.iter().filter_map(|member| Some((owner_of(member)?, member.power)));
+    let is_jailed = |owner: usize| ledger.validator(owner).is_some_and(|known| known.status == ValidatorStatus::Jailed);
+    if members().any(|(owner, _)| is_jailed(owner)) {
+        return Some("a member is jailed");
+    }
+
+    let has_quorum = |votes_for: &dyn Fn(&Ballots) -> bool| {
+        let power: u64 =
+            members().filter(|(owner, _)| votes_for(&ledger.ballots(*owner))).map(|(_, power)| power).sum();
+        3 * power > 2 * latest.total_power()
+    };
+    for Ballots { policy, approvals, .. } in members().map(|(owner, _)| ledger.ballots(owner)) {
+        let adopts_policy = policy.is_some() && has_quorum(&|other| other.policy == policy);
+        if adopts_policy || approvals.iter().any(|vote| has_quorum(&|other| other.approvals.contains(vote))) {
+            return Some("a vote has a quorum");
+        }
+    }
+
+    // Members on probation can delay an expulsion (E8).
+    let are_proven = members().all(|(owner, _)| ledger.standing(owner).probation == Probation::None);
+    let may_leave =
+        |(owner, power): (usize, u64)| ledger.standing(owner).power_limit == 0 && 3 * power < latest.total_power();
+    (ledger.policy().admission == Admission::Approval && are_proven && members().any(may_leave))
+        .then_some("a member is expelled")
 }
 
 /// Returns requests that a cut-off would certainly apply if each were the only one.
@@ -82,8 +118,8 @@ fn fits(owner: usize, wanted: Option<Seat>, latest: &ValidatorSetRecord, ledger:
     let new_total = latest.total_power() - old_power + new_power;
 
     let is_on_probation = |account: usize| ledger.standing(account).probation != Probation::None;
-    let joins_by_stake = now.is_none() && ledger.policy().admission == Admission::Stake;
-    let mut unproven = if joins_by_stake || is_on_probation(owner) { new_power } else { 0 };
+    let all_serve = ledger.protocol() >= Protocol::V8 || ledger.policy().admission == Admission::Stake;
+    let mut unproven = if (now.is_none() && all_serve) || is_on_probation(owner) { new_power } else { 0 };
     let mut largest = new_power;
     for other in latest.members.iter().filter(|member| member.owner != address(owner)) {
         unproven += if owner_of(other).is_some_and(is_on_probation) { other.power } else { 0 };

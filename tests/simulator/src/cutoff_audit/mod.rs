@@ -1,8 +1,8 @@
 //! The oracle's invariants for the heights of cut-offs (E1, E9). It shares none of the ledger's rules.
 //!
-//! An early cut-off needs room, a pending change and a budget. Conversely, no checkpoint with room may pass while an
-//! owner with a budget waits for a change that fits, and few cut-offs may prefer other changes to a repair. Together, the
-//! last two bound the number of blocks until an honest owner's repair takes effect.
+//! An early cut-off needs room and a cause, and an owner's request needs a budget. Conversely, no checkpoint with room may
+//! pass while a quorum's decision waits, or a change that fits and whose owner has a budget. No owner's rotation precedes
+//! the request of one with a fuller budget. In version 7, few cut-offs may prefer other changes to a repair instead.
 
 mod budgets;
 mod changes;
@@ -14,12 +14,15 @@ use bizra_ledger::{Effect, Executed, ValidatorSetRecord};
 use bizra_simplex::{Block, Version};
 
 use self::budgets::Budgets;
-use self::changes::{Request, changed_owners, fitting_requests};
+use self::changes::{Request, changed_owners, fitting_requests, free_cause, rotated_owners};
 use crate::ledger::Ledger;
 use crate::schedule::Schedule;
 
 /// The first version with early cut-offs.
 const EARLY_FROM: Version = Version(7);
+
+/// The first version in which only requests cost anything.
+const FREE_FROM: Version = Version(8);
 
 /// The distance between two checkpoints, in blocks.
 const CHECKPOINT_BLOCKS: u64 = 16;
@@ -75,14 +78,17 @@ impl CutoffAudit {
         let mut found = Vec::new();
         if after.epoch == before.epoch {
             found.extend(is_scheduled.then(|| "E1: the scheduled cut-off is missing".to_owned()));
-            found.extend(has_room.then(|| self.check_continuation(&after, ledger)).flatten());
+            found.extend(has_room.then(|| self.check_continuation(version, &after, ledger)).flatten());
         } else {
             let changed = changed_owners(&before, &after);
             if !is_scheduled {
                 found.extend((!has_room).then(|| "E9: there is no room for an early cut-off".to_owned()));
-                found.extend(self.check_payment(&changed, executed, ledger));
             }
-            if version >= EARLY_FROM {
+            if version >= FREE_FROM {
+                found.extend(self.check_requests(&before, &after, !is_scheduled, executed, ledger));
+                self.budgets.note_joins(&before, &after, ledger);
+            } else if version >= EARLY_FROM {
+                found.extend((!is_scheduled).then(|| self.check_payment(&changed, executed, ledger)).flatten());
                 self.budgets.note_joins(&before, &after, ledger);
                 found.extend(self.check_repairs(&after, ledger));
             }
@@ -104,7 +110,14 @@ impl CutoffAudit {
     }
 
     /// Checks that no owner could have paid for a cut-off at a checkpoint that had room for one.
-    fn check_continuation(&mut self, latest: &ValidatorSetRecord, ledger: &Ledger) -> Option<String> {
+    fn check_continuation(&mut self, version: Version, latest: &ValidatorSetRecord, ledger: &Ledger) -> Option<String> {
+        if version >= FREE_FROM {
+            let incomplete = (!self.incomplete.is_empty()).then_some("a change is incomplete");
+            if let Some(cause) = incomplete.or_else(|| free_cause(latest, ledger)) {
+                return Some(format!("E9: {cause}, but the epoch continues"));
+            }
+        }
+
         let requests = fitting_requests(latest, ledger);
         self.unpaid_checkpoints += u64::from(!requests.is_empty());
 
@@ -113,10 +126,40 @@ impl CutoffAudit {
         Some(format!("E9: owner {owner} has a pending change and a budget, but the epoch continues"))
     }
 
-    /// Checks that an early cut-off, which changed the members of these owners, had an owner that could pay for it.
+    /// Checks the cause of a cut-off from version 8, and the order and the payment of the requests that it has applied.
+    fn check_requests(
+        &mut self,
+        before: &ValidatorSetRecord,
+        after: &ValidatorSetRecord,
+        is_early: bool,
+        executed: &Executed,
+        ledger: &Ledger,
+    ) -> Vec<String> {
+        let changed = changed_owners(before, after);
+        let rotated = rotated_owners(before, after);
+        let adopts_vote = adopts_vote(executed);
+        let mut found = Vec::new();
+        if is_early && !adopts_vote && changed.is_empty() && self.incomplete.is_empty() {
+            found.push("E9: an epoch ends early without a cause".to_owned());
+        }
+
+        // Only then did every fitting request compete with that one alone.
+        let has_one_rotation = is_early && changed.len() == 1 && changed == rotated;
+        if let Some(&served) = rotated.first().filter(|_| has_one_rotation) {
+            let is_fuller = |request: &&Request| self.budgets.is_surely_fuller(request.owner, served, ledger.height());
+            let passed_over = fitting_requests(before, ledger).iter().find(is_fuller).copied();
+            found.extend(
+                passed_over.map(|it| format!("E3: owner {served} precedes {}, whose budget is fuller", it.owner)),
+            );
+        }
+
+        found.extend(self.budgets.charge_requests(&changed, &rotated, is_early, ledger));
+        found
+    }
+
+    /// Checks that an early cut-off of version 7, which changed the members of these owners, had an owner that could pay.
     fn check_payment(&mut self, changed: &BTreeSet<usize>, executed: &Executed, ledger: &Ledger) -> Option<String> {
-        let is_vote = |effect: &Effect| matches!(effect, Effect::PowerLimitUpdated { .. } | Effect::PolicyUpdated(_));
-        if executed.effects.iter().any(|(_, effect)| is_vote(effect)) {
+        if adopts_vote(executed) {
             // The new set does not show which changes were pending before the votes took effect.
             self.budgets.charge_any_owner(ledger.height());
             return None;
@@ -142,4 +185,9 @@ impl CutoffAudit {
         let (request, count) = self.passed_over.iter().find(|(_, count)| **count > limit)?;
         Some(format!("E9: the repair of owner {} has waited for {count} cut-offs", request.owner))
     }
+}
+
+fn adopts_vote(executed: &Executed) -> bool {
+    let is_vote = |effect: &Effect| matches!(effect, Effect::PowerLimitUpdated { .. } | Effect::PolicyUpdated(_));
+    executed.effects.iter().any(|(_, effect)| is_vote(effect))
 }

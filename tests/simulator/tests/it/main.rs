@@ -6,6 +6,7 @@ mod campaign;
 mod catch_up;
 mod clients;
 mod clocks;
+mod customers;
 mod early_epochs;
 mod model;
 mod oracle;
