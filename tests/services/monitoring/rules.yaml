@@ -151,6 +151,17 @@ tests:
       - {expr: *firing, eval_time: 25m, exp_samples: []}
       - {expr: *firing, eval_time: 40m, exp_samples: [{labels: '{alertname="BizraMemberStorageHigh"}', value: 1}]}
 
+  - name: an overdraft fires an alert, but an allowance that customers have halved does not
+    interval: 30s
+    input_series:
+      - {series: 'bizra_operator_leader', values: 1x100}
+      - {series: 'bizra_member_allowance{namespace="a",network="n",pod="n-v0",owner="b"}', values: 65536x20 -900 5x60}
+      - {series: 'bizra_member_allowance{namespace="a",network="n",pod="n-v0",owner="c"}', values: 32768x100}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 9m, exp_samples: []}
+      - {expr: *firing, eval_time: 15m, exp_samples: [{labels: '{alertname="BizraMemberOverdrawn"}', value: 1}]}
+      - {expr: *firing, eval_time: 25m, exp_samples: []}
+
   - name: one in five transactions takes longer than half a second
     interval: 30s
     input_series:

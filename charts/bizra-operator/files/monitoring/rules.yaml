@@ -270,6 +270,15 @@ groups:
           summary: "Member {{ $labels.owner }} is filling the volumes of network {{ $labels.network }}"
           description: "Every node stores {{ $value | humanize1024 }}B of its batches per second."
           runbook_url: docs/runbooks/member-traffic.md
+      # An attacker overdraws again as soon as it can, so the alert covers the moments in between.
+      - alert: BizraMemberOverdrawn
+        expr: min by (namespace, network, owner) (min_over_time(bizra_member_allowance[10m])) < 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Member {{ $labels.owner }} of network {{ $labels.network }} orders transactions that nobody pays for"
+          description: "It has used up its allowance, and the other validators refuse its batches."
+          runbook_url: docs/runbooks/member-traffic.md
       - alert: BizraUpgradeRequired
         expr: bizra_consensus_newer_protocol_power > 0
         for: 1h

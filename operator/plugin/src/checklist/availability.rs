@@ -57,7 +57,7 @@ pub(super) fn members(observed: &Observed, _: &Surroundings) -> Result<(), Gap> 
     if observed.network.spec.peering.is_none() {
         return Ok(());
     }
-    manual("check that the consortium has at least five members, so that it can expel one")
+    manual("check that the consortium has at least five members, so that it tolerates a failure after an expulsion")
 }
 
 pub(super) fn host_spread(observed: &Observed, _: &Surroundings) -> Result<(), Gap> {
