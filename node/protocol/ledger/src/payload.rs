@@ -92,7 +92,7 @@ impl<'a> Payload<'a> {
     }
 
     /// The transactions, in order.
-    pub fn entries(&self) -> impl Iterator<Item = Entry<'a>> {
+    pub fn entries(&self) -> impl Iterator<Item = Entry<'a>> + use<'a> {
         let mut rest = self.entries;
         let mut offset = HEADER_BYTES;
         std::iter::from_fn(move || {

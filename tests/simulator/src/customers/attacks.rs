@@ -27,7 +27,7 @@ const EXEMPT_VOTES: u64 = 40;
 
 /// What happens to the transactions of one round.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Tactic {
+pub(super) enum Tactic {
     /// Another transaction uses the nonce, or a copy does.
     Conflict,
     /// The senders pay their whole balances in transactions of the vault.
