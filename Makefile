@@ -313,7 +313,7 @@ faults-node: binaries ## Test real validators with KILLS=300 kills, CUTS=100 pow
 		$(if $(RATE),--rate $(RATE)) $(if $(SEED),--seed $(SEED))
 
 .PHONY: soak
-soak: build-dist-node ## Run VALIDATORS=4 with ACCOUNTS=1000000 for MINUTES=30 at RATE=n and check for losses and slowdowns; MODE=fit|archive|default|undersized|foreign fills file systems of SIZE=1024 MiB instead, TIMES=10 over; JSON in target/soak/
+soak: build-dist-node ## Run VALIDATORS=4 with ACCOUNTS=1000000 for MINUTES=30 at RATE=n and check for losses and slowdowns; MODE=fit|archive|default|undersized|foreign|unfunded|funded fills file systems of SIZE=1024 MiB instead, TIMES=10 over; JSON in target/soak/
 	@scripts/step.sh build-faults $(BUILD_DIST) --bin bizra-faults
 ifdef MODE
 	@tests/faults/full.sh $(DIST) --mode $(MODE) $(if $(SIZE),--size $(SIZE)) $(if $(TIMES),--times $(TIMES)) $(if $(RATE),--rate $(RATE))

@@ -48,6 +48,7 @@ suite_fast() {
     step sdk-typescript tests/with.sh bizra-node nodejs -- tests/npm.sh test
     step sdk-python tests/with.sh bizra-node -- sdk/python/test.sh
     step simulation "${simulator[@]}" --seeds "${SIM_SEEDS:-230}" --require-views 200000 --require-faults 5000000 --require-epochs 4000
+    step simulation-customers "${simulator[@]}" customers --seeds 40
     step simulation-clients "${simulator[@]}" clients --seeds 1000
     api_server api-server '' --test campaign --test mutate -- --test-threads 8
 }
@@ -84,6 +85,7 @@ shard_simulation() {
         --require-views 1000000 --require-faults 100000 --require-epochs 10000
     step simulation-catch-up "${simulator[@]}" catch-up
     step simulation-pace "${simulator[@]}" pace
+    step simulation-customers-long "${simulator[@]}" customers --start 41
     step simulation-clients-long "${simulator[@]}" clients --start 1001
 }
 
@@ -108,6 +110,8 @@ shard_disks() {
     for mode in fit archive default foreign; do
         step "full-$mode" make soak MODE="$mode" SIZE=512 TIMES=3 RATE=3000
     done
+    step full-unfunded make soak MODE=unfunded RATE=200
+    step full-funded make soak MODE=funded SIZE=512 RATE=200
     step full-undersized make soak MODE=undersized SIZE=320 RATE=2000
 }
 

@@ -1,5 +1,6 @@
 //! Runs validators on small, real file systems, and checks that a full disk does not halt the chain.
 
+mod member;
 mod network;
 
 use std::fs::File;
@@ -47,6 +48,11 @@ enum Mode {
     /// Validators keep as much as fits, but the epochs that they must keep do not fit. They reject transfers, and
     /// recover after expansion.
     Undersized,
+    /// One validator floods the others with transactions that pay nothing. Honest transfers keep their rate, the volumes'
+    /// growth is bounded, and the others expel it.
+    Unfunded,
+    /// One validator fills the volumes with transactions that pay their fees, and continues. The others expel it.
+    Funded,
 }
 
 impl Mode {
@@ -54,7 +60,7 @@ impl Mode {
     fn epoch_blocks(self) -> u64 {
         match self {
             Self::Fit | Self::Archive | Self::Default | Self::Foreign => 128,
-            Self::Undersized => 16_384,
+            Self::Undersized | Self::Unfunded | Self::Funded => 16_384,
         }
     }
 }
@@ -74,6 +80,9 @@ pub(crate) struct FullArgs {
     /// With pruning, run until each validator has written this many times the size of its file system.
     #[arg(long, value_name = "COUNT", default_value_t = 10)]
     times: u64,
+    /// Duration of the flood in the mode `unfunded`.
+    #[arg(long, default_value_t = 10)]
+    minutes: u64,
     /// The file system. Expanding a mounted ext4 needs the capability `CAP_SYS_RESOURCE`.
     #[arg(long, value_enum, default_value = "xfs")]
     filesystem: FileSystem,
@@ -127,6 +136,8 @@ impl FullArgs {
             }
             Mode::Default => self.fill_and_recover(&mut network, &mut verdicts)?,
             Mode::Foreign => fill_with_another_file(&mut network, &mut verdicts)?,
+            Mode::Unfunded => member::flood_without_coin(self, &mut network, &mut verdicts)?,
+            Mode::Funded => member::flood_with_coin(self, &mut network, &mut verdicts)?,
             Mode::Undersized => {
                 (0..VALIDATORS).try_for_each(|node| keep_what_fits(&network, node))?;
                 network.start()?;
@@ -139,7 +150,10 @@ impl FullArgs {
         let gap_max = time_limit(GAP_MAX);
         let text = format!("longest gap between blocks: {:.1?} (at most {gap_max:?})", seen.longest_gap);
         verdicts.check(seen.longest_gap <= gap_max, text);
-        verdicts.check(network.verify(VALIDATORS - 1)?, "the last validator's database passes `verify`");
+        verdicts.check(
+            network.verify(network.validators().end - 1)?,
+            "the last running validator's database passes `verify`",
+        );
         let listed: Vec<_> = verdicts.0.iter().map(|(good, text)| json!({ "good": good, "text": text })).collect();
         let usage: Vec<_> = seen.used_percent.iter().step_by(10).collect();
         let document = json!({ "mebibytes": self.size, "rate": self.rate, "verdicts": listed, "usedPercent": usage });

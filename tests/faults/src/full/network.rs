@@ -64,7 +64,8 @@ impl<'a> SmallNetwork<'a> {
             volumes.push(GrowingVolume::make(&folder, arguments.filesystem, arguments.bytes(), &mut leftovers)?);
         }
 
-        let accounts = genesis_accounts("bizra", ACCOUNTS, 1 << 40);
+        let mut accounts = genesis_accounts("bizra", ACCOUNTS, 1 << 40);
+        accounts.push(super::member::genesis_account());
         let devnet =
             network::create(&arguments.node, &root, arguments.base_port, arguments.mode.epoch_blocks(), accounts);
         let nodes = devnet.validators();
@@ -75,6 +76,11 @@ impl<'a> SmallNetwork<'a> {
     pub(super) fn add_full_node(&mut self) -> usize {
         self.nodes = self.devnet.nodes();
         VALIDATORS
+    }
+
+    /// The validators that take part.
+    pub(super) fn validators(&self) -> Range<usize> {
+        0..self.nodes.end.min(VALIDATORS)
     }
 
     /// Starts all nodes, waits until they are ready, and begins to watch.
@@ -137,10 +143,10 @@ impl<'a> SmallNetwork<'a> {
         lock(&self.seen).clone()
     }
 
-    /// Sends one round of transfers to all validators. Fails if a node has exited.
+    /// Sends one round of transfers to the validators that take part. Fails if a node has exited.
     pub(super) fn load(&self) -> Result<Summary> {
         let options = format!("--rate={} --accounts={ACCOUNTS} --duration={ROUND_SECONDS}", self.arguments.rate);
-        let mut load = load::parse(&network::grpc_ports(&self.devnet), &options)?;
+        let mut load = load::parse(&network::grpc_ports(&self.devnet)[self.validators()], &options)?;
         // The largest transfers fill a volume fastest.
         load.memo_bytes = bizra_transaction::MEMO_MAX_BYTES as u16;
         let summary = tokio::runtime::Runtime::new()?.block_on(load.measure());

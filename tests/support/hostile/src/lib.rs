@@ -17,6 +17,7 @@ use bizra_proto::v1::Frame;
 use bizra_simplex::types::Digest;
 use rustls::ClientConfig;
 use tokio::task::JoinSet;
+use tokio_stream::{Stream, StreamExt as _};
 
 use crate::raw::Raw;
 
@@ -68,17 +69,28 @@ impl Hostile {
     /// Floods a lane of every peer, reconnecting after each disconnect, until the returned tasks are dropped.
     pub fn flood(self: &Arc<Self>, lane: u8, frame: impl Fn(usize) -> Frame + Send + Sync + 'static) -> JoinSet<()> {
         let frame = Arc::new(frame);
+        self.stream(lane, move || {
+            let frame = Arc::clone(&frame);
+            tokio_stream::iter((0..).map(move |index| frame(index)))
+        })
+    }
+
+    /// Like [`Self::flood`], with a new stream of frames for each connection.
+    pub fn stream<S>(self: &Arc<Self>, lane: u8, frames: impl Fn() -> S + Send + Sync + 'static) -> JoinSet<()>
+    where
+        S: Stream<Item = Frame> + Send + 'static,
+    {
+        let frames = Arc::new(frames);
         let mut tasks = JoinSet::new();
         for peer in self.peers.clone() {
-            let (hostile, frame) = (Arc::clone(self), Arc::clone(&frame));
+            let hostile = Arc::clone(self);
+            let frames = Arc::clone(&frames);
             tasks.spawn(async move {
                 loop {
                     if let Ok(mut raw) = raw::connect(&peer.address, &peer.name, Arc::clone(&hostile.tls)).await {
-                        let hello = hostile.hello(&raw, lane, &peer.name);
-                        let frame = Arc::clone(&frame);
-                        let endless = std::iter::once(hello).chain((0..).map(move |index| frame(index)));
+                        let hello = tokio_stream::once(hostile.hello(&raw, lane, &peer.name));
                         // Reconnect regardless of how the stream ended.
-                        let _ = raw.client.send(tokio_stream::iter(endless)).await;
+                        let _ = raw.client.send(hello.chain(frames())).await;
                     }
                     tokio::time::sleep(PAUSE).await;
                 }
