@@ -28,20 +28,21 @@ fn turn_of(driver: &Node, leader: u16, after: u64) -> u64 {
     (after + 1..after + 9).find(|view| driver.core().config().validators.leader(View(*view)).0 == leader).unwrap()
 }
 
-/// Nullifies the views between `parent` and the block's, and proposes the block.
-fn propose(driver: &mut Node, block: &Block, parent: View) {
+/// Nullifies the views between the parent's and the block's, and proposes the block.
+fn propose(driver: &mut Node, block: &Block, justification: Option<Certificate>) {
+    let parent_view = justification.as_ref().map_or(View(0), |certificate| certificate.vote.view);
     let nullify = |view| {
         let vote = Vote { epoch: Epoch(0), view: View(view), kind: VoteKind::Nullify, digest: Digest::default() };
         let signatures = [1, 2, 3].map(|signer: u8| (ValidatorIndex(signer.into()), Signature([signer; 64])));
         let certificate = Certificate { vote, signatures: signatures.to_vec() };
         Input::Message(1, PeerMessage::Consensus(Message::Certificate(certificate)))
     };
-    driver.turn(Millis(1), 0, (parent.0 + 1..block.view.0).map(nullify)).unwrap();
+    driver.turn(Millis(1), 0, (parent_view.0 + 1..block.view.0).map(nullify)).unwrap();
 
     let Input::Message(from, PeerMessage::Consensus(Message::Proposal(first))) = proposal(block) else {
         unreachable!()
     };
-    let proposal = Proposal { parent_view: parent, ..first };
+    let proposal = Proposal { parent_view, justification, ..first };
     driver.turn(Millis(1), 0, [Input::Message(from, PeerMessage::Consensus(Message::Proposal(proposal)))]).unwrap();
 }
 
@@ -57,7 +58,7 @@ fn an_overdrawn_owners_batch_is_accepted_for_its_own_block_only_once_that_is_cer
     assert_eq!(offer(&mut driver, &body), 0);
 
     let block = first_block(&driver, turn_of(&driver, 2, 0), &body);
-    propose(&mut driver, &block, View(0));
+    propose(&mut driver, &block, None);
     assert_eq!(offer(&mut driver, &body), 0);
 
     driver.turn(Millis(1), 0, [Input::Message(1, certificate_of(&block, VoteKind::Notarize, [1, 2, 3]))]).unwrap();
@@ -72,7 +73,7 @@ fn another_leader_can_list_an_overdrawn_owners_batch_only_shortly_after_the_over
         let mut driver = with_overdrawn(&[2], parent.clone());
         let body = [batch(1, Bytes::from_static(b"x"))];
         let first = first_block(&driver, turn_of(&driver, 1, 0), &body);
-        propose(&mut driver, &Block { height: parent.height.next(), parent: parent.digest(), ..first }, View(0));
+        propose(&mut driver, &Block { height: parent.height.next(), parent: parent.digest(), ..first }, None);
         assert_eq!(offer(&mut driver, &body), accepted, "above height {parent_height}");
     }
 }
@@ -92,6 +93,7 @@ fn a_leader_whose_blocks_keep_being_dropped_loses_the_right_to_exceed_a_quota() 
     offer(&mut driver, &largest(0..128));
 
     let mut parent = genesis();
+    let mut justification = None;
     let mut accepted_bytes = 0;
     for round in 0..24 {
         let bodies = largest(1_000 + round * PER_BLOCK..1_000 + (round + 1) * PER_BLOCK);
@@ -103,10 +105,13 @@ fn a_leader_whose_blocks_keep_being_dropped_loses_the_right_to_exceed_a_quota() 
         let hostile = child(turn_of(&driver, 3, parent.view.0), &bodies);
         let rival = child(hostile.view.0 + 1, &[]);
 
-        propose(&mut driver, &hostile, parent.view);
+        propose(&mut driver, &hostile, justification.take());
         accepted_bytes += offer(&mut driver, &bodies) * BATCH_PAYLOAD_MAX_BYTES;
 
         let finalization = certificate_of(&rival, VoteKind::Finalize, [1, 2, 3]);
+        if let PeerMessage::Consensus(Message::Certificate(certificate)) = &finalization {
+            justification = Some(certificate.clone());
+        }
         let messages = [finalization, PeerMessage::Block(rival.clone())];
         driver.turn(Millis(1), 0, messages.map(|message| Input::Message(1, message))).unwrap();
         parent = rival;
@@ -125,7 +130,7 @@ fn an_owner_gets_a_small_part_of_the_reserve_even_for_a_proposed_block() {
 
     let bodies = largest(20..21);
     let block = first_block(&driver, turn_of(&driver, 1, 0), &bodies);
-    propose(&mut driver, &block, View(0));
+    propose(&mut driver, &block, None);
     assert_eq!(offer(&mut driver, &bodies), 0);
     assert_eq!(offer(&mut driver, &[batch(21, Bytes::from(vec![0; 400]))]), 1, "a vote still fits");
 }

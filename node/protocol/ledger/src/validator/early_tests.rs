@@ -9,7 +9,7 @@ use bizra_simplex::types::{Digest, Epoch, Signature, View};
 use bizra_simplex::{Block, Protocol, Reputation};
 use bizra_transaction::{Address, Ballot, KeyProof, Operation};
 
-use super::budgets::{BUDGET_CUTOFFS, REFILL_ERAS};
+use super::budgets::{BUDGET_CUTOFFS, REFILL_ERAS, REQUEST_CUTOFFS};
 use super::early::{REQUESTED_SETS_MAX, SETS_MAX};
 use super::*;
 
@@ -247,7 +247,9 @@ fn an_owner_that_keeps_changing_spends_its_budget_and_delays_no_other_member() {
         chain.reload();
         chain.early.clear();
         chain.rotate_until(1, 9 * ERA_BLOCKS);
-        assert_eq!(chain.early.len(), 8, "only the cut-offs that complete a scheduled one, {admission:?}");
+        // Eight complete a scheduled cut-off, which also takes what the owner's own budget has regained.
+        let paid_by_shared_budget = (budgets - 1) * REQUEST_CUTOFFS;
+        assert_eq!(chain.early.len() as u64, 8 + paid_by_shared_budget, "{admission:?}");
 
         let key = chain.rotate(2);
         chain.rotate_until(1, chain.height + 32);
