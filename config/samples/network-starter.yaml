@@ -10,9 +10,7 @@ spec:
     # The coin cannot be issued later. `bizra-node keygen` creates a key and prints its address.
     accounts:
       - address: REPLACE_FIRST_ADDRESS
-        balance: "1000000000000"
-  # In base units. Without a fee, any account can fill the chain for free.
-  minimumFee: "1"
+        balance: "1000000000000000"
   storage:
     size: 50Gi
   # Nodes delete their oldest blocks before the volume is full. Balances are never deleted.

@@ -3,8 +3,9 @@
 #   bizra-node keygen --out owner.key
 #   kubectl create secret generic fifth-owner --from-file=owner.key
 #
-# First fund the owner's account with the stake, and allow the operator to read the Secret. The Validator's status shows
-# the required command. The operator approves the new validator with the owner keys of the current members.
+# First fund the owner's account with the stake and a few fees, and allow the operator to read the Secret. The
+# Validator's status shows the required command. The operator approves the new validator with the owner keys of the
+# current members.
 apiVersion: bizra.io/v1alpha1
 kind: BizraNode
 metadata:

@@ -1,4 +1,4 @@
-//! Compares the throughput of coin transfers in format 1 with that of asset payments. The loads take turns on new
+//! Compares the throughput of coin transfers with that of asset payments. The loads take turns on new
 //! networks, and each offers more than the machine can finalize.
 
 use std::path::Path;

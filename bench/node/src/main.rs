@@ -1,4 +1,4 @@
-//! Benchmarks of validator processes on loopback with 256-byte transfers. Without a subcommand, it judges the speed
+//! Benchmarks of validator processes on loopback with 278-byte transfers. Without a subcommand, it judges the speed
 //! objective. In `signed` mode every validator verifies every signature. In `opaque` mode none is verified.
 //!
 //! All measurements are external and use the shipped commands: `bizra-node devnet` runs the validators, and

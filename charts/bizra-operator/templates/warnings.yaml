@@ -53,11 +53,10 @@ spec:
       message: >-
         the volumes can fill up, and the nodes then reject transactions. Set spec.retention.fit or spec.storage.autoGrow
     - expression: >-
-        variables.spec.?service.?type.orValue('ClusterIP') == 'ClusterIP' || variables.spec.?gateway.hasValue() ||
-        variables.spec.?minimumFee.orValue('0') != '0'
+        variables.spec.?service.?type.orValue('ClusterIP') == 'ClusterIP' || variables.spec.?gateway.hasValue()
       message: >-
-        the client Service is reachable from outside the cluster, and any account can fill the chain for free. Set
-        spec.gateway or spec.minimumFee
+        the client Service is reachable from outside the cluster, without TLS, authentication or rate limits. Set
+        spec.gateway
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

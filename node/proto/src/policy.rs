@@ -11,6 +11,10 @@ use crate::v1;
 /// The first protocol version that has a policy.
 pub const POLICY_PROTOCOL_VERSION: u32 = 4;
 
+/// The minimum fee of a new chain, in base units, unless its founders choose another. Without a fee, any account could
+/// fill the nodes' volumes for free. A genesis file without a policy still means a fee of 0.
+pub const DEFAULT_MINIMUM_FEE: u64 = 1;
+
 /// How an account's validator gets voting power.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Admission {

@@ -183,7 +183,20 @@ pub(crate) fn read<'a>(
     };
 
     let envelope = Envelope { genesis_hash, signers: read_keys(signers, rest)? };
+    let action = plain_payment(sender, &envelope, &action).unwrap_or(action);
     Ok(Body { action, capacity, envelope: Some(envelope) })
+}
+
+/// Returns a transfer if format 1 could express the transaction, so that a payment has one kind in both formats. The
+/// ledger's rules give a transfer and this atomic transaction the same result.
+fn plain_payment<'a>(sender: Address, envelope: &Envelope, action: &AnyAction<'a>) -> Option<AnyAction<'a>> {
+    let AnyAction::Atomic { ref actions, memo } = *action else { return None };
+    let [PartyAction { party, instruction: Instruction::Pay { asset, recipient, amount } }] = actions[..] else {
+        return None;
+    };
+
+    let is_plain = asset == AssetId::COIN && party == sender && envelope.signers == [sender];
+    is_plain.then_some(AnyAction::Transfer { recipient, amount, memo })
 }
 
 fn read_action(parties: &[Address], rest: &mut &[u8]) -> Result<PartyAction, InvalidTransaction> {

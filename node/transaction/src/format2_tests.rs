@@ -75,6 +75,21 @@ fn every_transaction_has_one_encoding_and_no_truncated_one_decodes() {
 }
 
 #[test]
+fn a_payment_that_format_1_could_express_is_a_transfer() {
+    let recipient = address(9);
+    let transfer = AnyAction::Transfer { recipient, amount: 5, memo: b"memo" };
+    let coin = |party| Instruction::Pay { asset: AssetId::COIN, recipient, amount: 5 }.by(address(party));
+    assert_eq!(prepare(&transfer, 1).unwrap().decode().unwrap().action, transfer);
+    assert_eq!(prepare(&atomic([coin(1)]), 1), prepare(&transfer, 1));
+
+    for (action, signers) in [([coin(1)], 2), ([coin(2)], 1), ([pay(1)], 1)] {
+        let action = atomic(action);
+        assert_eq!(prepare(&action, signers).unwrap().decode().unwrap().action, action);
+    }
+    assert_eq!(prepare(&atomic([coin(1), coin(1)]), 1).unwrap().decode().unwrap().action.name(), "Atomic");
+}
+
+#[test]
 fn the_id_covers_the_signers_but_not_their_signatures() {
     let id = |signers, byte| {
         TransactionId::of(&prepare(&every_action(), signers).unwrap().assemble(|_| Some([byte; 64])).unwrap())

@@ -17,6 +17,7 @@ mod instruction;
 mod invalid;
 mod keys;
 mod operation;
+mod signing_rules;
 mod unsigned;
 
 pub use action::{Action, AnyAction, Debit};
@@ -36,4 +37,5 @@ pub use instruction::{Instruction, PartyAction};
 pub use invalid::InvalidTransaction;
 pub use keys::{KEYS_MAX, KeyList};
 pub use operation::{Equivocation, KeyProof, Operation, Verify, verify};
+pub use signing_rules::SigningRules;
 pub use unsigned::{UnsignedTransaction, WrongSignature};

@@ -41,7 +41,7 @@ impl UnsignedTransaction {
         Ok(Self { signers: vec![sender], padded })
     }
 
-    /// Encodes an action in format 2. A transfer becomes an atomic transaction with one payment.
+    /// Encodes an action in format 2. A transfer is encoded as one payment of the coin.
     pub fn format_2(
         sender: Address,
         terms: &Terms,

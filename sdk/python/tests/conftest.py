@@ -60,7 +60,7 @@ def run_devnet(tmp_path_factory, settings, archive=None):
 
 @pytest.fixture(scope="session")
 def devnet(tmp_path_factory):
-    yield from run_devnet(tmp_path_factory, "--accounts 1 --epoch-blocks 32 --minimum-fee 1")
+    yield from run_devnet(tmp_path_factory, "--accounts 1 --epoch-blocks 32")
 
 
 @pytest.fixture(scope="module")

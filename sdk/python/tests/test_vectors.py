@@ -5,7 +5,7 @@ from pathlib import Path
 
 import bizra
 import pytest
-from bizra import Address, Signer, Transaction, Transfer, ValidatorList, _ed25519, _proof
+from bizra import Address, Signer, Transaction, Transfer, ValidatorList, _ed25519, _proof, _signing_rules
 
 VECTORS = json.loads((Path(__file__).parents[2] / "vectors.json").read_bytes())
 
@@ -77,9 +77,20 @@ def test_atomic(case):
 
     remote, *local = (Signer.from_secret_key(bytes.fromhex(key)) for key in case["secretKeys"])
     signed = unsigned.sign(*local, signatures=[remote.sign(decoded.message)])
-    assert (signed.encoded.hex(), signed.id) == (case["transaction"], case["id"])
+    assert (signed.encoded.hex(), signed.id, signed.kind.name) == (case["transaction"], case["id"], case["kind"])
+    if case["kind"] == "Transfer":
+        [pay] = body.actions
+        assert signed.body == Transfer(pay.recipient, pay.amount, body.memo)
+        assert signed.body.sign(remote, **terms) == signed
     with pytest.raises(bizra.SignerError, match=f"{remote.address} has not signed"):
         unsigned.sign(*local, signatures=[remote.sign(signed.encoded)])
+
+
+@cases("fees")
+def test_default_fee(case):
+    chain = bizra.Chain("a", "", 0, 0, int(case["minimumFee"]), case["protocolVersion"], int(case["entryPrice"]))
+    fee = _signing_rules.default_fee(chain, map(to_action, case["actions"]))
+    assert (fee, _signing_rules.reserved_fee(chain, fee)) == (int(case["fee"]), int(case["reserved"]))
 
 
 @cases("transactions", "valid")

@@ -8,7 +8,7 @@ import bizra
 import pytest
 from bizra import Client, NotApplied, OutcomeUnknown, Signer, Transaction, Wallet
 from conftest import FUNDS
-from proxy import Request, problem
+from proxy import Request, Response, problem
 
 
 def entries(journal):
@@ -19,6 +19,53 @@ def entries(journal):
 def write_entry(journal, id, transaction):
     with journal.open("a") as file:
         print(json.dumps({"id": id, "transaction": transaction.encoded.hex()}), file=file)
+
+
+def report_chain(proxy, change):
+    """Makes the proxy replace the response of /v1/chain with `change(response)`."""
+
+    def rule(request):
+        response = request.forward()
+        if not request.path.startswith("/v1/chain"):
+            return response
+        return Response(200, json.dumps(change(json.loads(response.body))).encode(), response.headers)
+
+    proxy.rule = rule
+
+
+def signed(journal):
+    lines = map(json.loads, journal.read_text().splitlines())
+    return [Transaction.decode(bytes.fromhex(entry["transaction"])) for entry in lines]
+
+
+@pytest.mark.parametrize(
+    ("change", "names_genesis"),
+    [
+        (lambda chain: chain, True),
+        (lambda chain: chain | {"protocolVersion": 4}, False),
+        (lambda chain: {name: value for name, value in chain.items() if name != "protocolVersion"}, True),
+    ],
+    ids=["current", "before the first epoch of version 5", "older node"],
+)
+def test_a_payment_names_the_genesis_from_version_5(proxy, client, signer, recipient, journal, change, names_genesis):
+    report_chain(proxy, change)
+    with Client(proxy.url) as proxied, Wallet(proxied, signer, journal=journal) as wallet:
+        wallet.pay(recipient, 5)
+
+    [payment] = signed(journal)
+    assert payment.genesis_hash == (client.chain().genesis_hash if names_genesis else None)
+    assert payment.body == bizra.Transfer(recipient, 5)
+
+
+def test_the_default_fee_is_a_cap_that_the_balance_need_not_cover(proxy, client, signer, recipient, journal):
+    report_chain(proxy, lambda chain: chain | {"capacity": {"entryPrice": str(2 * FUNDS)}})
+    with Client(proxy.url) as proxied, Wallet(proxied, signer, journal=journal) as wallet:
+        wallet.pay(recipient, 5)
+        pay = bizra.Pay(signer.address, bizra.COIN, recipient, 5)
+        assert proxied.prepare(signer.address, [pay], signers=[signer.address]).fee == 2 * FUNDS
+
+    assert [payment.fee for payment in signed(journal)] == [2 * FUNDS]
+    assert client.account(signer.address).balance == FUNDS - 5 - 1
 
 
 @pytest.mark.parametrize("batch_status", [None, 405])

@@ -3,7 +3,9 @@
 use bizra_proto::ceremony::decode_hex;
 use bizra_proto::v1;
 use bizra_simplex::types::Digest;
-use bizra_transaction::{Address, AnyAction, AssetId, Envelope, Instruction, PartyAction, Terms, UnsignedTransaction};
+use bizra_transaction::{
+    Address, AnyAction, AssetId, Envelope, Instruction, PartyAction, SigningRules, Terms, UnsignedTransaction,
+};
 use bytes::Bytes;
 
 use crate::client::Client;
@@ -19,7 +21,8 @@ use crate::signer::{Signer, SignerError};
 ///     Instruction::Pay { asset: AssetId(1), recipient: seller.address(), amount: 500 }.by(buyer.address()),
 ///     Instruction::Pay { asset: AssetId(2), recipient: buyer.address(), amount: 3 }.by(seller.address()),
 /// ]);
-/// let signed = swap.sign(&client.context(swap.sender, 10_000).await?, &[buyer, seller]).await?;
+/// let context = client.context_for(swap.sender, &swap.action(), 10_000).await?;
+/// let signed = swap.sign(&context, &[buyer, seller]).await?;
 /// println!("{:?}", client.execute(&signed, std::time::Duration::from_secs(60)).await?);
 /// # Ok(())
 /// # }
@@ -65,39 +68,58 @@ pub fn payment_action(sender: Address, asset: AssetId, recipient: Address, amoun
 pub struct SigningContext {
     /// Chain ID, nonce, fee and expiry.
     pub terms: Terms,
-    /// The hash of the genesis file. Only format 2 needs it.
+    /// The hash of the genesis file. `None` if it is unknown, or if the chain is below protocol version 5.
     pub genesis_hash: Option<Digest>,
 }
 
 impl SigningContext {
-    /// Encodes a transaction for these keys to sign. It uses format 1 if that can express it, and otherwise format 2.
+    /// Encodes a transaction for these keys to sign. With a genesis hash, it uses format 2, which no other chain
+    /// accepts. Format 1 is valid on every chain with the same chain ID.
     pub fn prepare(
         &self,
         sender: Address,
         signers: &[Address],
         action: &AnyAction<'_>,
     ) -> Result<UnsignedTransaction, SignerError> {
-        if signers == [sender] && !matches!(action, AnyAction::Atomic { .. }) {
-            return Ok(UnsignedTransaction::new(sender, &self.terms, action)?);
+        if let Some(genesis_hash) = self.genesis_hash {
+            let envelope = Envelope::new(genesis_hash, signers.iter().copied());
+            return Ok(UnsignedTransaction::format_2(sender, &self.terms, &envelope, action)?);
         }
-        let envelope = Envelope::new(self.genesis_hash.ok_or(SignerError::NoGenesisHash)?, signers.iter().copied());
-        Ok(UnsignedTransaction::format_2(sender, &self.terms, &envelope, action)?)
+
+        let needs_format_2 = signers != [sender] || matches!(action, AnyAction::Atomic { .. });
+        if needs_format_2 {
+            return Err(SignerError::NoGenesisHash);
+        }
+        Ok(UnsignedTransaction::new(sender, &self.terms, action)?)
     }
 }
 
 impl Client {
-    /// Returns the context of the sender's next transaction, with the minimum fee. It does not reserve the nonce.
+    /// Like [`Self::context_for`], with the minimum fee. From protocol version 8, that does not pay for new entries
+    /// whose price is above 1.
     pub async fn context(&self, sender: Address, expiry_blocks: u64) -> Result<SigningContext, ClientError> {
+        self.context_for(sender, &AnyAction::Transfer { recipient: sender, amount: 0, memo: &[] }, expiry_blocks).await
+    }
+
+    /// Returns the context of the sender's next transaction, with the default fee for this action. It does not reserve
+    /// the nonce.
+    pub async fn context_for(
+        &self,
+        sender: Address,
+        action: &AnyAction<'_>,
+        expiry_blocks: u64,
+    ) -> Result<SigningContext, ClientError> {
         let chain = self.chain().await?;
+        let rules = SigningRules::of(&chain);
         let account = self.account(sender).await?;
 
         let terms = Terms {
             chain: Self::chain_id(&chain)?,
             nonce: account.next_nonce.max(account.nonce),
-            fee: chain.policy.as_ref().map_or(0, |policy| policy.minimum_fee),
+            fee: rules.default_fee(sender, action),
             expiry_height: chain.finalized_height.saturating_add(expiry_blocks),
         };
-        Ok(SigningContext { terms, genesis_hash: Self::genesis_hash(&chain) })
+        Ok(SigningContext { terms, genesis_hash: Self::genesis_hash(&chain).filter(|_| rules.has_format_2()) })
     }
 
     /// Returns the genesis hash in a response of [`Self::chain`].

@@ -41,8 +41,8 @@ pub use bizra_proto::metadata::{EXACT_HEIGHT, MIN_HEIGHT, events as event_metada
 pub use bizra_proto::transport::{endpoint, root_cause};
 pub use bizra_proto::v1;
 pub use bizra_transaction::{
-    Address, AssetCode, AssetDefinition, AssetId, Instruction, KeyList, PartyAction, Powers, Roles, TransactionId,
-    UnsignedTransaction,
+    Address, AssetCode, AssetDefinition, AssetId, Instruction, KeyList, PartyAction, Powers, Roles, SigningRules,
+    TransactionId, UnsignedTransaction,
 };
 pub use client::{Client, Receipt, retry};
 pub use connection::{Credentials, Remote, node_url};

@@ -30,7 +30,7 @@ pub enum SignerError {
     #[error(transparent)]
     Invalid(#[from] InvalidTransaction),
     /// The transaction needs format 2, and the context has no genesis hash.
-    #[error("a transaction with assets, several actions or changed keys needs the chain's genesis hash")]
+    #[error("a transaction with assets, several actions or changed keys needs protocol version 5 and the genesis hash")]
     NoGenesisHash,
     /// The signing function failed.
     #[error("the signer failed: {0}")]
@@ -69,7 +69,8 @@ impl Signer {
         self.address
     }
 
-    /// Signs a transaction, and checks the signature.
+    /// Signs a transaction in format 1, and checks the signature. It is valid on every chain with this chain ID, so
+    /// prefer [`SigningContext::prepare`](crate::SigningContext::prepare) and [`Self::sign_all`].
     pub async fn sign(&self, terms: &Terms, action: &AnyAction<'_>) -> Result<Bytes, SignerError> {
         Self::sign_all(std::slice::from_ref(self), &UnsignedTransaction::new(self.address, terms, action)?).await
     }

@@ -23,6 +23,7 @@ import {
 } from './responses.js';
 import type { Account, AccountKeys, Asset, Chain, Holding, Receipt } from './responses.js';
 import { Backoff, hasReason, retry, retryRead } from './retry.js';
+import { defaultFee } from './signing-rules.js';
 import { prepareAtomic, type AtomicFields, type Transaction, type UnsignedTransaction } from './transaction.js';
 
 const RECEIPT_WAIT_MS = 5_000;
@@ -42,7 +43,7 @@ export interface ReportOptions extends ReadOptions {
   minHeight?: bigint;
 }
 
-/** The defaults are the minimum fee, the sender's next nonce, and an expiry 7,500 to 10,000 blocks ahead. */
+/** The defaults are a wallet's fee, the sender's next nonce, and an expiry 7,500 to 10,000 blocks ahead. */
 export type AtomicRequest = Pick<AtomicFields, 'sender' | 'signers' | 'actions' | 'memo'> &
   Partial<Pick<AtomicFields, 'fee' | 'nonce' | 'expiryHeight'>>;
 
@@ -146,7 +147,7 @@ export class Client {
       chainId: chain.chainId,
       genesisHash: chain.genesisHash,
       nonce: request.nonce ?? (await this.account(request.sender, options)).nextNonce,
-      fee: request.fee ?? chain.minimumFee,
+      fee: request.fee ?? defaultFee(chain, request.actions),
       expiryHeight: request.expiryHeight ?? chooseExpiryHeight(chain),
     });
   }

@@ -13,6 +13,9 @@ export interface Chain {
   finalizedHeight: bigint;
   oldestHeight: bigint;
   minimumFee: bigint;
+  /** The version of the current epoch. */
+  protocolVersion: number;
+  entryPrice: bigint;
 }
 
 export interface Account {
@@ -72,7 +75,15 @@ export function readChain(body: Fields): Chain {
     oldestHeight: body.u64('oldestHeight'),
     // Nodes without protocol version 4 have no policy.
     minimumFee: body.has('policy') ? body.object('policy').decimal('minimumFee') : 0n,
+    protocolVersion: readProtocolVersion(body),
+    entryPrice: body.has('capacity') ? body.object('capacity').decimal('entryPrice') : 1n,
   };
+}
+
+/** Older nodes report only the newest adopted version, or none. */
+function readProtocolVersion(body: Fields): number {
+  if (body.has('protocolVersion')) return Number(body.u64('protocolVersion'));
+  return body.has('parameters') ? Number(body.object('parameters').u64('protocolVersion')) : 1;
 }
 
 /** The random part makes equal payments from two processes differ, so that they do not share one receipt. */

@@ -3,7 +3,7 @@
 import { sha256 } from '@noble/hashes/sha2.js';
 
 import { checkRule, inAction, readAction, readKeys, writeAction, writeKeys } from './action-codec.js';
-import type { Action } from './actions.js';
+import { COIN, type Action } from './actions.js';
 import { Address, distinct } from './address.js';
 import { checkU64, concat, equal, fromHex, Reader, toHex, uint, utf8 } from './bytes.js';
 import { verifySignature } from './ed25519.js';
@@ -55,6 +55,8 @@ interface Terms {
 
 /** The fields of a transfer to sign. */
 export interface TransferFields extends Terms {
+  /** Pass it from protocol version 5. Without it, every chain with this chain ID accepts the transfer. */
+  genesisHash?: string;
   recipient: Address | string;
   amount: bigint;
   memo?: Memo;
@@ -117,9 +119,16 @@ export function memoText(memo: Uint8Array | undefined): string | undefined {
 
 /** Returns the message that the sender of a transfer signs. */
 export function transferMessage(sender: Address | string, fields: TransferFields): Uint8Array {
+  const { genesisHash } = fields;
+  const recipient = Address.parse(fields.recipient);
+  const amount = checkU64(fields.amount, 'amount');
+  if (genesisHash !== undefined) {
+    const payment = { kind: 'Pay', party: sender, asset: COIN, recipient, amount } as const;
+    return atomicMessage({ ...fields, genesisHash, sender, signers: [sender], actions: [payment] });
+  }
+
   const header = writeHeader(1, TRANSFER_KIND, sender, fields);
-  const amount = uint(checkU64(fields.amount, 'amount'), 8);
-  return concat(FORMAT_1_PREFIX, header, Address.parse(fields.recipient).bytes, amount, writeMemo(fields.memo));
+  return concat(FORMAT_1_PREFIX, header, recipient.bytes, uint(amount, 8), writeMemo(fields.memo));
 }
 
 export async function signTransfer(signer: Signer, fields: TransferFields): Promise<Transfer> {
@@ -200,7 +209,18 @@ export function transactionId(bytes: Uint8Array): string {
 /** Decodes a signed transaction. It checks neither the signatures nor the body of a validator owner's operation. */
 export function decodeTransaction(encoded: Uint8Array): Transaction {
   const bytes = Uint8Array.from(encoded);
-  return { ...decode(bytes), bytes };
+  return { ...withPlainPayment(decode(bytes)), bytes };
+}
+
+/** Returns a transfer if format 1 could express the transaction, so that a payment has one kind in both formats. */
+function withPlainPayment(transaction: Envelope & Body): Envelope & Body {
+  if (transaction.kind !== 'Atomic') return transaction;
+  const { actions, ...others } = transaction;
+  const [action] = actions;
+  if (actions.length > 1 || action?.kind !== 'Pay' || action.asset !== COIN) return transaction;
+
+  const isPlain = [action.party, ...others.signers].every((address) => address.equals(others.sender));
+  return isPlain ? { ...others, kind: 'Transfer', recipient: action.recipient, amount: action.amount } : transaction;
 }
 
 /** Checks every signature. In either format, only the ledger knows whether the keys may act for an account. */

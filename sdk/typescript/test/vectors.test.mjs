@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import * as sdk from '@bizra/sdk';
 
 import { parseJson } from '../dist/json.js';
+import { defaultFee, reservedFee } from '../dist/signing-rules.js';
 import { decide, REJECTIONS, responseOf } from '../dist/wallet/decide.js';
 
 const { Address, fromHex, toHex } = sdk;
@@ -25,7 +26,7 @@ function verify({ receipt, links, genesis, validators }) {
 
 test('the file has no section that these tests ignore', () => {
   const sections = Object.keys(vectors).filter((key) => typeof vectors[key] === 'object');
-  const tested = ['addresses', 'atomic', 'failures', 'receipts', 'retry', 'signatures', 'transactions', 'transfers'];
+  const tested = 'addresses atomic failures fees receipts retry signatures transactions transfers'.split(' ');
   assert.deepEqual(sections.sort(), tested);
 });
 
@@ -72,9 +73,21 @@ each('atomic', async (vector) => {
 
   const [remote, ...local] = vector.secretKeys.map((key) => sdk.secretKeySigner(fromHex(key)));
   const signed = await sdk.signTransaction(unsigned, local, [await remote.sign(decoded.message)]);
-  assert.deepEqual([toHex(signed.bytes), signed.id], [vector.transaction, vector.id]);
+  assert.deepEqual([toHex(signed.bytes), signed.id, signed.kind], [vector.transaction, vector.id, vector.kind]);
+  if (vector.kind === 'Transfer') {
+    const [{ recipient, amount }] = fields.actions;
+    assert.deepEqual([signed.recipient, signed.amount, signed.memo], [recipient, amount, fields.memo]);
+    assert.deepEqual(await sdk.signTransfer(remote, { ...fields, recipient, amount }), signed);
+  }
   const missing = new RegExp(`${new Address(remote.publicKey)} has not signed`);
   await assert.rejects(sdk.signTransaction(unsigned, local, [await remote.sign(signed.bytes)]), missing);
+});
+
+each('fees', ({ protocolVersion, minimumFee, entryPrice, actions, fee, reserved }) => {
+  const prices = { minimumFee: BigInt(minimumFee), entryPrice: BigInt(entryPrice) };
+  const rules = { protocolVersion: Number(protocolVersion), ...prices };
+  assert.equal(defaultFee(rules, actions.map(toAction)), BigInt(fee));
+  assert.equal(reservedFee(rules, BigInt(fee)), BigInt(reserved));
 });
 
 each('transactions.valid', (vector) => {

@@ -92,7 +92,7 @@ async fn produce(network: &Devnet, accounts: u64) -> Result<String> {
                 // A 256-byte transfer. Random bytes stand for the signature, because they compress as little.
                 let action = AnyAction::Transfer { recipient, amount, memo: &[0; 60] };
                 let unsigned =
-                    UnsignedTransaction::new(sender, &Terms { chain, nonce, fee: 0, expiry_height }, &action)?;
+                    UnsignedTransaction::new(sender, &Terms { chain, nonce, fee: 1, expiry_height }, &action)?;
                 let body = &unsigned.message()[unsigned.message().len() - 192..];
                 transfers.push([body, &random_bytes::<64>(&mut random)].concat().into());
             }

@@ -50,8 +50,8 @@ pub(crate) fn measure(setup: &mut Setup, arguments: &Arguments) -> Result<Vec<Va
 /// Makes the payments with a new account and store, and counts their requests at the gateway.
 fn pay(setup: &mut Setup, sdk: Sdk, database: Database, payments: u64) -> Run {
     let total: u64 = (1..=payments).sum();
-    // A transfer that empties an account would need a fee.
-    let key_file = setup.new_account(total + 1);
+    // Each payment has a fee of 1.
+    let key_file = setup.new_account(total + payments);
     let before = setup.stack.metrics(0);
     let store = setup.new_store(database);
     let received = setup.received();

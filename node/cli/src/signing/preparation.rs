@@ -15,7 +15,7 @@ use crate::files;
 use crate::output::OutputArgs;
 use crate::termination::CliError;
 
-/// The default expiry in format 2: more than a day at 40 blocks per second.
+/// The default expiry of a transaction that may wait for several signers: more than a day at 40 blocks per second.
 const APPROVAL_BLOCKS: u64 = 5_000_000;
 
 /// What to prepare.
@@ -37,8 +37,8 @@ impl Preparation<'_> {
         let action = sponsored(self.content.action, self.account, sender).map_err(CliError::failed)?;
         let signers = choose_signers(client, sender, sponsor, &action, self.signers).await?;
 
-        let is_format_1 = signers == [sender] && !matches!(action, AnyAction::Atomic { .. });
-        let expiry_blocks = if is_format_1 { RECEIPT_BLOCKS } else { APPROVAL_BLOCKS };
+        let is_plain = signers == [sender] && !matches!(action, AnyAction::Atomic { .. });
+        let expiry_blocks = if is_plain { RECEIPT_BLOCKS } else { APPROVAL_BLOCKS };
         let context = self.terms.context(client, sender, &action, expiry_blocks).await?;
         let unsigned = context.prepare(sender, &signers, &action).map_err(CliError::failed)?;
         let unsigned = unsigned.with_capacity(self.capacity).map_err(CliError::failed)?;

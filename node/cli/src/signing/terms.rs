@@ -13,7 +13,8 @@ pub(crate) const EXPIRY_BLOCKS: u64 = 10_000;
 /// The terms of a transaction.
 #[derive(Args, Clone, Debug)]
 pub struct TermsArgs {
-    /// Fee, in base units. Defaults to the chain's minimum.
+    /// The highest fee to pay, in base units. Defaults to the chain's minimum, plus what new entries could cost above
+    /// the price of 1. Before protocol version 8, all of it is paid, and it defaults to the minimum.
     #[arg(long)]
     pub fee: Option<u64>,
     /// Nonce of the sender. By default, it is read from the chain. Only one transaction can be executed for each nonce.
@@ -43,8 +44,8 @@ impl TermsArgs {
         // Two equal requests must differ, unless the user has made them one by naming the nonce. Only the last tenth
         // varies, so that signers keep nearly all of their time.
         let varied = if self.nonce.is_some() { 0 } else { blocks / 5 * 2 };
-        let mut context =
-            client.context(sender, blocks - varied + random_expiry(varied).map_err(CliError::failed)?).await?;
+        let expiry_blocks = blocks - varied + random_expiry(varied).map_err(CliError::failed)?;
+        let mut context = client.context_for(sender, action, expiry_blocks).await?;
 
         context.terms.nonce = self.nonce.unwrap_or(context.terms.nonce);
         context.terms.fee = match self.fee {

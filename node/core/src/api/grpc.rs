@@ -290,6 +290,7 @@ impl Ledger for LedgerService {
                 policy: Some(chain.policy.into()),
                 capacity: Some(chain.capacity.into()),
                 entries: chain.entries,
+                protocol_version: Some(chain.protocol_version),
             })
         })
         .await

@@ -501,6 +501,8 @@ pub(super) struct ChainBody {
     capacity: CapacityBody,
     /// Entries in use, if the chain counts them.
     entries: Option<String>,
+    /// Protocol version of the current epoch, which signers follow.
+    protocol_version: u32,
 }
 
 /// Get the chain's identity and this node's finalized height.
@@ -518,6 +520,7 @@ pub(super) async fn chain(State(api): State<Api>) -> Result<Json<ChainBody>, Pro
         policy: v1::Policy::from(chain.policy).into(),
         capacity: v1::Capacity::from(chain.capacity).into(),
         entries: chain.entries.map(|count| count.to_string()),
+        protocol_version: chain.protocol_version,
     }))
 }
 

@@ -113,6 +113,8 @@ pub(super) struct Chain {
     pub(super) capacity: Capacity,
     /// Entries in use, from protocol version 4.
     pub(super) entries: Option<u64>,
+    /// The version of the current epoch. The parameters name a new one from the cut-off before its first epoch.
+    pub(super) protocol_version: u32,
 }
 
 /// The proof of a finalized transaction, and the heights that explain its absence.
@@ -398,6 +400,9 @@ impl Api {
 
     pub(super) fn read_chain(&self) -> Result<Chain, StorageError> {
         let (height, hash) = self.readable_tip()?;
+        let parameters = self.ledger.parameters()?;
+        // The mempool follows this status, which has no version until consensus has started.
+        let running = self.status.as_ref().map(StatusHandle::protocol_version).filter(|version| *version > 0);
         Ok(Chain {
             id: self.chain.to_string(),
             genesis_hash: self.genesis_hash,
@@ -405,10 +410,11 @@ impl Api {
             hash,
             transactions: self.ledger.totals()?.transactions,
             oldest: self.ledger.oldest()?,
-            parameters: self.ledger.parameters()?,
+            parameters,
             policy: self.ledger.policy()?,
             capacity: self.ledger.capacity()?,
             entries: self.ledger.entry_count()?,
+            protocol_version: running.unwrap_or(parameters.protocol_version),
         })
     }
 }

@@ -92,6 +92,11 @@ impl StatusHandle {
         self.sender.borrow().status.finalized_height
     }
 
+    /// Returns the protocol version of the current epoch, or 0 until consensus has started.
+    pub fn protocol_version(&self) -> u32 {
+        self.sender.borrow().status.protocol_version
+    }
+
     /// Returns the current status including the certificate and volume fields.
     pub fn complete(&self) -> NodeStatus {
         let mut status = self.current();

@@ -2,7 +2,7 @@
 
 use bizra_proto::{
     capacity::Capacity,
-    policy::{self, Policy},
+    policy::{self, DEFAULT_MINIMUM_FEE, Policy},
 };
 use kube::CustomResource;
 use schemars::JsonSchema;
@@ -123,9 +123,9 @@ pub struct NetworkSpec {
 
     /// Lowest fee that a transaction must pay, in base units, as a decimal string of at most 18 digits. The validator
     /// operations and votes of members and approved owners are exempt. It takes effect in the same way as `admission`.
-    #[serde(default = "default_minimum_fee")]
+    /// If unset, a new chain gets a minimum fee of 1, and a running chain keeps the one that it has.
     #[schemars(length(min = 1, max = 18), regex(pattern = r"^(0|[1-9][0-9]*)$"))]
-    pub minimum_fee: String,
+    pub minimum_fee: Option<String>,
 
     /// The ledger's capacity. If unset, the operator does not vote on it.
     pub capacity: Option<CapacitySpec>,
@@ -259,13 +259,19 @@ impl Network {
 }
 
 impl NetworkSpec {
-    /// The policy that the chain should have.
-    pub fn policy(&self) -> Policy {
+    /// The policy of a new chain.
+    pub fn genesis_policy(&self) -> Policy {
+        self.policy(DEFAULT_MINIMUM_FEE)
+    }
+
+    /// The policy that a chain with this minimum fee should have.
+    pub fn policy(&self, current_fee: u64) -> Policy {
         let admission = match self.admission {
             Admission::Approval => policy::Admission::Approval,
             Admission::Stake => policy::Admission::Stake,
         };
-        Policy { admission, minimum_fee: self.minimum_fee.parse().unwrap_or(0) }
+        let stated_fee = self.minimum_fee.as_ref().and_then(|fee| fee.parse().ok());
+        Policy { admission, minimum_fee: stated_fee.unwrap_or(current_fee) }
     }
 
     /// The capacity that the chain should have, if the spec states one.
@@ -291,10 +297,6 @@ impl From<policy::Admission> for Admission {
             policy::Admission::Stake => Self::Stake,
         }
     }
-}
-
-fn default_minimum_fee() -> String {
-    "0".to_owned()
 }
 
 fn default_update_deadline() -> i32 {

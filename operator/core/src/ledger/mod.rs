@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use bizra_proto::{capacity::Capacity, policy::Policy, v1};
 use bizra_simplex::types::Digest;
-use bizra_transaction::{Address, FeeClass, KeyList, OwnerStatus};
+use bizra_transaction::{Address, FeeClass, KeyList, OwnerStatus, SigningRules};
 
 /// Reads the policy that a node reports; `None` if its admission mode is unknown. Earlier node versions report no
 /// policy. They must agree with newer nodes, which report the default on such a chain.
@@ -82,6 +82,16 @@ impl OwnerView {
         let status =
             OwnerStatus { is_member: self.member(owner).is_some(), is_approved: self.validator.power_limit > 0 };
         if FeeClass::Governance.is_exempt(status) { offered } else { offered.max(self.policy.minimum_fee) }
+    }
+
+    /// How to sign for the most recently computed set. Nodes reject a new format for the few blocks until its epoch
+    /// begins, and the transaction is resubmitted.
+    pub fn signing_rules(&self) -> SigningRules {
+        SigningRules {
+            protocol_version: self.set.protocol_version,
+            minimum_fee: self.policy.minimum_fee,
+            entry_price: self.capacity.entry_price,
+        }
     }
 
     /// True if the owner's validator is in the active or the upcoming set.

@@ -103,8 +103,10 @@ pub(super) fn admission(observed: &Observed, _: &Surroundings) -> Result<(), Gap
 }
 
 pub(super) fn fee(observed: &Observed, _: &Surroundings) -> Result<(), Gap> {
+    let network = &observed.network;
+    let in_force = network.status.as_ref().and_then(|status| status.minimum_fee.as_deref());
     require(
-        observed.network.spec.policy().minimum_fee > 0,
+        network.spec.minimum_fee.as_deref().or(in_force) != Some("0"),
         "an account holder can fill the chain at no cost; set spec.minimumFee",
     )
 }

@@ -16,6 +16,7 @@ from ._encoding import as_bytes, as_integer, as_text, check_unsigned
 from ._http import Transport, bad_response, convert_response
 from ._pages import paged
 from ._retry import READ_RETRY_SECONDS, Backoff
+from ._signing_rules import default_fee
 from ._subscription import Cursor, subscribe
 from .actions import Action
 from .address import Address
@@ -150,16 +151,17 @@ class Client:
     ) -> UnsignedTransaction:
         """Builds an atomic transaction for this chain, which all keys in `signers` must then sign.
 
-        The defaults are the minimum fee, the sender's next nonce, and an expiry 7,500 to 10,000 blocks ahead.
+        The defaults are a wallet's fee, the sender's next nonce, and an expiry 7,500 to 10,000 blocks ahead.
         """
         chain = self.chain()
-        return Atomic(actions, memo).prepare(
+        body = Atomic(actions, memo)
+        return body.prepare(
             sender,
             signers,
             chain_id=chain.chain_id,
             genesis_hash=chain.genesis_hash,
             nonce=self.account(sender).next_nonce if nonce is None else nonce,
-            fee=chain.minimum_fee if fee is None else fee,
+            fee=default_fee(chain, body.actions) if fee is None else fee,
             expiry_height=chain.choose_expiry_height() if expiry_height is None else expiry_height,
         )
 

@@ -20,9 +20,14 @@ class Chain:
     finalized_height: int
     oldest_height: int
     minimum_fee: int
+    # The version of the current epoch.
+    protocol_version: int = 1
+    entry_price: int = 1
 
     @classmethod
     def from_json(cls, body: Any) -> Chain:
+        # Older nodes report only the newest adopted version, or none.
+        adopted_version = body["parameters"]["protocolVersion"] if "parameters" in body else 1
         return cls(
             as_text(body["chainId"]),
             as_bytes(body["genesisHash"], 32).hex(),
@@ -30,6 +35,8 @@ class Chain:
             as_integer(body["oldestHeight"]),
             # Nodes without protocol version 4 have no policy.
             as_decimal(body["policy"]["minimumFee"]) if "policy" in body else 0,
+            as_integer(body.get("protocolVersion", adopted_version)),
+            as_decimal(body["capacity"]["entryPrice"]) if "capacity" in body else 1,
         )
 
     def choose_expiry_height(self) -> int:

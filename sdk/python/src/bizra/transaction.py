@@ -3,14 +3,14 @@
 import re
 import struct
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import IntEnum
 from typing import NamedTuple
 
 from . import _ed25519
 from ._action_codec import kind_of, read_action, read_keys, require, write_body, write_keys
 from ._encoding import Reader, check_unsigned, sha256
-from .actions import Action
+from .actions import COIN, Action, Pay
 from .address import Address
 from .errors import DecodeError, SignerError
 from .signer import Signer
@@ -79,10 +79,26 @@ class Transfer:
         object.__setattr__(self, "amount", amount)
         object.__setattr__(self, "memo", _memo_bytes(memo))
 
-    def sign(self, signer: Signer, *, chain_id: str, nonce: int, fee: int, expiry_height: int) -> Transaction:
-        """Signs this transfer without contacting a node."""
+    def sign(
+        self,
+        signer: Signer,
+        *,
+        chain_id: str,
+        genesis_hash: str | None = None,
+        nonce: int,
+        fee: int,
+        expiry_height: int,
+    ) -> Transaction:
+        """Signs this transfer without contacting a node.
+
+        Pass `genesis_hash` from protocol version 5. Without it, every chain with this chain ID accepts the transfer.
+        """
         header = _Header(chain_id, signer.address, nonce, fee, expiry_height)
-        unsigned = encode_transfer(self.recipient, self.amount, self.memo, header)
+        if genesis_hash is None:
+            unsigned = encode_transfer(self.recipient, self.amount, self.memo, header)
+        else:
+            body = Atomic([Pay(signer.address, COIN, self.recipient, self.amount)], self.memo)
+            unsigned = encode_atomic(body, {signer.address}, genesis_hash, header)
         return Transaction.decode(unsigned + signer.sign(signing_message(unsigned)))
 
 
@@ -109,8 +125,6 @@ class Atomic:
         expiry_height: int,
     ) -> UnsignedTransaction:
         """Encodes the actions in format 2 without contacting a node. All keys in `signers` must then sign."""
-        if not re.fullmatch("[0-9a-fA-F]{64}", genesis_hash):
-            raise ValueError("genesis_hash must be 64 hex digits")
         header = _Header(chain_id, Address.parse(sender), nonce, fee, expiry_height)
         unsigned = encode_atomic(self, set(map(Address.parse, signers)), genesis_hash, header)
         return UnsignedTransaction.decode(signing_message(unsigned))
@@ -143,7 +157,7 @@ class Transaction(_Fields):
     def decode(cls, encoded: bytes) -> Transaction:
         """Decodes a transaction without verifying its signatures, or raises `DecodeError`."""
         encoded = bytes(memoryview(encoded))
-        return cls(**vars(_decode(encoded)), encoded=encoded)
+        return cls(**vars(_with_plain_payment(_decode(encoded))), encoded=encoded)
 
     @property
     def message(self) -> bytes:
@@ -200,6 +214,9 @@ def encode_transfer(recipient: Address, amount: int, memo: bytes, header: _Heade
 
 def encode_atomic(body: Atomic, keys: set[Address], genesis_hash: str, header: _Header) -> bytes:
     """Returns a transaction in format 2 without its signatures. Only decoding checks all of its rules."""
+    if not re.fullmatch("[0-9a-fA-F]{64}", genesis_hash):
+        raise ValueError("genesis_hash must be 64 hex digits")
+
     kinds = [kind_of(action) for action in body.actions]
     parties = _parties(header.sender, body.actions)
     _check_counts(len(keys), len(parties), len(kinds))
@@ -285,6 +302,16 @@ def _decode(encoded: bytes) -> _Fields:
     if expiry_height == 0:
         raise DecodeError("ZeroExpiryHeight", "the expiry height must not be 0")
     return _Fields(id, Kind(kind), chain_id, sender, nonce, fee, expiry_height, body, genesis_hash, signers)
+
+
+def _with_plain_payment(fields: _Fields) -> _Fields:
+    """Returns a transfer if format 1 could express the transaction, so that a payment has one kind in both formats."""
+    match fields.body:
+        case Atomic(actions=[Pay() as pay], memo=memo):
+            is_plain = pay.asset == COIN and pay.party == fields.sender and fields.signers == (fields.sender,)
+            if is_plain:
+                return replace(fields, kind=Kind.Transfer, body=Transfer(pay.recipient, pay.amount, memo))
+    return fields
 
 
 def _read_actions(reader: Reader, sender: Address, signers: int) -> tuple[int, Transfer | Atomic | bytes]:

@@ -131,7 +131,8 @@ class Wallet:
         """Pays `amount` base units of `asset` and returns the receipt, or raises `NotApplied` or `OutcomeUnknown`.
 
         A call with a known `id` never pays again; it returns the outcome of that payment. The default fee is the
-        chain's minimum. Without `timeout`, in seconds, the call waits indefinitely once the payment is stored.
+        chain's minimum, plus what new entries could cost above a price of 1. Without `timeout`, in seconds, the call
+        waits indefinitely once the payment is stored.
         """
         return self._run(self._payment(to, amount, asset, memo, fee, id), timeout)
 

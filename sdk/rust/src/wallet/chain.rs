@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bizra_proto::v1;
 use bizra_simplex::types::Digest;
-use bizra_transaction::{Address, AnyTransaction, ChainId};
+use bizra_transaction::{Address, AnyTransaction, ChainId, SigningRules};
 use tokio::sync::watch;
 
 use crate::client::Client;
@@ -25,7 +25,7 @@ pub(super) struct ChainView {
 pub(super) struct Rules {
     pub(super) chain: ChainId,
     pub(super) genesis_hash: Option<Digest>,
-    pub(super) minimum_fee: u64,
+    pub(super) signing: SigningRules,
     pub(super) taken: Instant,
 }
 
@@ -39,8 +39,8 @@ impl Rules {
     async fn read(client: &Client) -> Result<Self, ClientError> {
         let taken = Instant::now();
         let chain = client.chain().await?;
-        let minimum_fee = chain.policy.as_ref().map_or(0, |policy| policy.minimum_fee);
-        Ok(Self { chain: Client::chain_id(&chain)?, genesis_hash: Client::genesis_hash(&chain), minimum_fee, taken })
+        let signing = SigningRules::of(&chain);
+        Ok(Self { chain: Client::chain_id(&chain)?, genesis_hash: Client::genesis_hash(&chain), signing, taken })
     }
 }
 

@@ -10,7 +10,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bizra_ledger::RejectionReason;
-use bizra_transaction::{Address, AnyAction, AssetId, FeeClass, Instruction, PartyAction, Terms, UnsignedTransaction};
+use bizra_transaction::{
+    Address, AnyAction, AssetId, FeeClass, Instruction, PartyAction, SigningRules, Terms, UnsignedTransaction,
+};
 use futures::{StreamExt as _, stream};
 use tokio::sync::mpsc;
 
@@ -153,6 +155,7 @@ impl Refusal {
 
 /// What a request would take from the sender's balance of the coin.
 struct Price {
+    /// The part of the signed fee that the balance must cover.
     fee: u64,
     minimum_fee: u64,
     /// The fee and the amount.
@@ -426,11 +429,13 @@ impl Intake<'_> {
 
         // The wallet knows neither the sender's membership nor its approval, and an owner may have no balance. It
         // therefore assumes the exemption. Other senders get `FeeTooLow`, and sign again.
-        let minimum_fee = if FeeClass::of(&action).may_be_exempt() { 0 } else { view.rules.minimum_fee };
-        let fee = request.fee.unwrap_or(minimum_fee);
-        let cost = debit(&action, issuer.sender).saturating_add(fee);
+        let minimum_fee = if FeeClass::of(&action).may_be_exempt() { 0 } else { view.rules.signing.minimum_fee };
+        let rules = SigningRules { minimum_fee, ..view.rules.signing };
+        let fee = request.fee.unwrap_or_else(|| rules.default_fee(issuer.sender, &action));
+        let reserved_fee = rules.reserved_fee(fee);
+        let cost = debit(&action, issuer.sender).saturating_add(reserved_fee);
 
-        if let Some(refusal) = budget.refusal(request, &Price { fee, minimum_fee, cost }) {
+        if let Some(refusal) = budget.refusal(request, &Price { fee: reserved_fee, minimum_fee, cost }) {
             // An unsigned version states the request, so that another request with this ID can be told apart.
             let terms = Terms { chain: view.rules.chain, nonce: 0, fee, expiry_height: 1 };
             let unsigned = self.prepare(request, &action, &signers, &view, terms)?;

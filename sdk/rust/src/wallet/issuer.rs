@@ -88,7 +88,8 @@ impl Issuer {
         view: &ChainView,
         terms: Terms,
     ) -> Result<UnsignedTransaction, SignerError> {
-        let context = SigningContext { terms, genesis_hash: view.rules.genesis_hash };
+        let genesis_hash = view.rules.genesis_hash.filter(|_| view.rules.signing.has_format_2());
+        let context = SigningContext { terms, genesis_hash };
         context.prepare(self.sender, &keys(signers), action)
     }
 
@@ -111,7 +112,8 @@ impl Issuer {
         let Authority { signers, fee } =
             self.authority(record, caller_request, &view.rules).ok_or_else(missing_keys)?;
 
-        let terms = self.terms(view, nonce, fee.unwrap_or(view.rules.minimum_fee));
+        let fee = fee.unwrap_or_else(|| view.rules.signing.default_fee(self.sender, &requested.action));
+        let terms = self.terms(view, nonce, fee);
         let unsigned = self.prepare(&requested.action, &signers, view, terms)?.with_capacity(requested.capacity)?;
         sign(&signers, &unsigned, None).await
     }
@@ -119,7 +121,7 @@ impl Issuer {
     /// Signs a cancellation of the record.
     pub(super) async fn cancel(&self, record: &Record, reason: &str, view: &ChainView) -> Result<Version, SignerError> {
         let action = AnyAction::Transfer { recipient: self.sender, amount: 0, memo: &[] };
-        let terms = self.terms(view, record.nonce.unwrap_or(0), view.rules.minimum_fee);
+        let terms = self.terms(view, record.nonce.unwrap_or(0), view.rules.signing.minimum_fee);
         let unsigned = self.prepare(&action, &self.sender_signers, view, terms)?;
         sign(&self.sender_signers, &unsigned, Some(reason.to_owned())).await
     }

@@ -18,7 +18,7 @@ pub struct Payment {
     pub amount: u64,
     /// At most 512 bytes, visible to everyone.
     pub memo: Vec<u8>,
-    /// In base units of the coin. Defaults to the chain's minimum.
+    /// In base units of the coin. Defaults to [`SigningRules::default_fee`](crate::SigningRules::default_fee).
     pub fee: Option<u64>,
     /// The application's name for the payment. A wallet never pays twice for one ID.
     pub id: Option<String>,
@@ -42,7 +42,7 @@ pub struct Request {
     pub capacity: Option<Capacity>,
     /// At most 512 bytes, visible to everyone.
     pub memo: Vec<u8>,
-    /// In base units of the coin. Defaults to the chain's minimum.
+    /// In base units of the coin. Defaults to [`SigningRules::default_fee`](crate::SigningRules::default_fee).
     pub fee: Option<u64>,
     /// The application's name for the request. A wallet never executes one ID twice.
     pub id: Option<String>,

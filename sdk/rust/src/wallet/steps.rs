@@ -309,7 +309,7 @@ impl Steps<'_> {
         Ok(match attempt.newest_response() {
             Response::Expired => newest.terms.expiry_height <= account.height,
             Response::ExpiryTooFar => newest.terms.expiry_height > account.height.saturating_add(RECEIPT_BLOCKS),
-            Response::FeeTooLow => newest.terms.fee < rules.minimum_fee,
+            Response::FeeTooLow => newest.terms.fee < rules.signing.minimum_fee,
             _ => true,
         })
     }

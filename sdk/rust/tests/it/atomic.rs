@@ -2,7 +2,9 @@
 
 use bizra_client::{Atomic, Signer, action_from_json, action_to_json};
 use bizra_simplex::types::Digest;
-use bizra_transaction::{AnyAction, ChainId, Envelope, Operation, Terms, TransactionId, UnsignedTransaction};
+use bizra_transaction::{
+    AnyAction, AnyTransaction, ChainId, Envelope, Operation, Terms, TransactionId, UnsignedTransaction,
+};
 use serde_json::{Value, json};
 
 use crate::transactions::{address, key};
@@ -16,15 +18,15 @@ fn terms() -> Terms {
     Terms { chain: ChainId::new("demo-1").unwrap(), nonce: 7, fee: 1, expiry_height: (1 << 53) + 1 }
 }
 
-fn account(seed: u8) -> String {
+pub(crate) fn account(seed: u8) -> String {
     address(seed).to_string()
 }
 
-fn pay(party: u8, asset: u32, recipient: u8, amount: u64) -> Value {
+pub(crate) fn pay(party: u8, asset: u32, recipient: u8, amount: u64) -> Value {
     json!({"kind": "Pay", "party": account(party), "asset": asset, "recipient": account(recipient), "amount": amount.to_string()})
 }
 
-fn create(code: &str, decimals: u8, cap: i64, [allowlist, freeze, clawback, pause]: [bool; 4]) -> Value {
+pub(crate) fn create(code: &str, decimals: u8, cap: i64, [allowlist, freeze, clawback, pause]: [bool; 4]) -> Value {
     json!({
         "kind": "CreateAsset", "party": account(1), "code": code, "decimals": decimals, "cap": cap.to_string(),
         "powers": {"allowlist": allowlist, "freeze": freeze, "clawback": clawback, "pause": pause},
@@ -33,7 +35,7 @@ fn create(code: &str, decimals: u8, cap: i64, [allowlist, freeze, clawback, paus
 }
 
 /// The keys are in ascending order, as a decoder returns them.
-fn set_keys(threshold: u8, seeds: std::ops::RangeInclusive<u8>) -> Value {
+pub(crate) fn set_keys(threshold: u8, seeds: std::ops::RangeInclusive<u8>) -> Value {
     let keys: std::collections::BTreeSet<_> = seeds.map(account).collect();
     json!({"kind": "SetKeys", "party": account(1), "threshold": threshold, "keys": keys})
 }
@@ -64,6 +66,10 @@ fn cases() -> Vec<Case> {
     let ring = vec![pay(4, 1, 2, 1), pay(2, 2, 3, 2), pay(4, 0, 1, 3), pay(3, 3, 1, 4), pay(1, 4, 4, 5)];
     vec![
         ("a payment", vec![pay(1, 1, 2, 5)], b"", vec![1]),
+        ("a plain payment", vec![pay(1, 0, 2, 5)], b"hi", vec![1]),
+        ("the coin, from another party", vec![pay(2, 0, 3, 5)], b"", vec![1]),
+        ("the coin, twice", vec![pay(1, 0, 2, 5), pay(1, 0, 3, 5)], b"", vec![1]),
+        ("the coin, with a second signer", vec![pay(1, 0, 2, 5)], b"", vec![1, 5]),
         ("the coin, with a rotated key", vec![pay(1, 0, 2, 5)], "Größe 🎉".as_bytes(), vec![5]),
         ("a swap", vec![pay(1, 1, 2, 500), pay(2, 2, 1, 3)], b"", vec![1, 2]),
         ("four parties", ring, b"hi", vec![1, 2, 3, 4]),
@@ -102,8 +108,11 @@ pub(crate) fn atomic() -> Value {
     let vector = |case: Case| {
         let (message, signed) = sign(GENESIS_HASH, &build(&case).action(), &case.3);
         let (name, actions, memo, seeds) = case;
+        let kind = if name == "a plain payment" { "Transfer" } else { "Atomic" };
+        assert_eq!(AnyTransaction::decode_any(&signed).unwrap().action.name(), kind);
         json!({
-            "name": name, "chainId": chain.to_string(), "genesisHash": GENESIS_HASH.to_string(), "sender": account(1),
+            "name": name, "kind": kind, "chainId": chain.to_string(), "genesisHash": GENESIS_HASH.to_string(),
+            "sender": account(1),
             "nonce": nonce.to_string(), "fee": fee.to_string(), "expiryHeight": expiry_height.to_string(),
             "actions": actions, "memo": hex::encode(memo),
             "secretKeys": seeds.iter().map(|&seed| hex::encode([seed; 32])).collect::<Vec<_>>(),

@@ -19,6 +19,7 @@ fn vectors() -> Value {
         "transactions": transactions::transactions(),
         "receipts": receipts::receipts(),
         "retry": crate::retry::retry(),
+        "fees": crate::fees::fees(),
         "failures": Failure::ALL.map(Failure::reason).to_vec(),
     })
 }

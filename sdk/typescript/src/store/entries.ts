@@ -88,7 +88,7 @@ export class JournalContent {
     if (old.nonce !== undefined && !hasSameNonce) this.replaced.push({ ...old, nonce: old.nonce });
     // Versions of another request were never sent, because the journal reported a failure.
     const kept = hasSameNonce && isSameOrder(order, versionAt(old, 0)) ? old.versions : [];
-    const cost = old.outcome ? 0n : costOf(order, transaction.sender, transaction.fee);
+    const cost = old.outcome ? 0n : costOf(order, transaction.sender, this.owner.chain, transaction.fee);
     return { ...old, sender, nonce, cost, versions: [...kept, { transaction: hex }] };
   }
 

@@ -4,6 +4,7 @@ import { COIN } from '../actions.js';
 import { cached } from '../cache.js';
 import type { Account } from '../responses.js';
 import { hasReason, isTransient } from '../retry.js';
+import { reservedFee } from '../signing-rules.js';
 import type { Position, SenderRecord } from '../store/store.js';
 import type { Context } from './context.js';
 import { among, type Draft, type Party } from './keyring.js';
@@ -91,19 +92,21 @@ export class Admission {
 
   async #refusals(drafts: readonly Draft[], position: Position, idleCheck: IdleCheck): Promise<Map<Draft, Refusal>> {
     const { address, balance } = this.account;
-    const { minimumFee } = this.context.node.chain;
+    const { chain } = this.context.node;
+    const { minimumFee } = chain;
 
     const refusals = new Map<Draft, Refusal>();
     let remaining = balance > position.cost ? balance - position.cost : 0n;
     let isIdle = !position.hasOpen;
     for (const draft of drafts) {
       const { order, fee = minimumFee } = draft;
-      const cost = costOf(order, address, fee);
+      const cost = costOf(order, address, chain, fee);
 
       let refusal: Refusal | undefined;
       if (cost > remaining) {
         const detail = `it needs ${cost} base units of the coin, but ${String(address)} has ${remaining} left`;
-        const remedy = cost > fee ? 'fund it, and use a new ID' : 'fund it or add a sponsor, and use a new ID';
+        const needsOnlyFee = cost === reservedFee(chain, fee);
+        const remedy = needsOnlyFee ? 'fund it or add a sponsor, and use a new ID' : 'fund it, and use a new ID';
         refusal = { reason: 'InsufficientBalance', detail: `${detail}; ${remedy}` };
       } else if (fee < minimumFee) {
         refusal = { reason: 'FeeTooLow', detail: `its fee of ${fee} is below the chain's minimum of ${minimumFee}` };

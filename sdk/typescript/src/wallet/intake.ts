@@ -204,7 +204,7 @@ export class Intake {
   /** If a signer fails, this ends the call and returns nothing. */
   async #signed(call: Call, draft: Draft, nonce: bigint): Promise<PaymentRecord | undefined> {
     const { keyring, node, calls, logger } = this.context;
-    const cost = costOf(draft.order, keyring.sender.address, draft.fee ?? node.chain.minimumFee);
+    const cost = costOf(draft.order, keyring.sender.address, node.chain, draft.fee);
     try {
       const versions = [{ transaction: await abortable(keyring.sign(draft, node.chain, nonce), call.signal) }];
       const record = blankRecord(call.id, keyring.account.hex, keyring.sender.hex);

@@ -1,4 +1,4 @@
-// A wallet's account, sponsor and signers. They determine the format of its transactions.
+// A wallet's account, sponsor and signers. They sign its transactions.
 
 import { abortable } from '../abort.js';
 import { COIN, KEYS_MAX, type Action } from '../actions.js';
@@ -7,6 +7,7 @@ import { equal, toHex } from '../bytes.js';
 import { FormatError } from '../errors.js';
 import { chooseExpiryHeight, type Chain } from '../responses.js';
 import { signChecked, type Signer } from '../signer.js';
+import { defaultFee, hasFormat2 } from '../signing-rules.js';
 import { atomicMessage, transferMessage, withSignatures, type Transaction } from '../transaction.js';
 import { singlePayment, type Order } from './order.js';
 
@@ -18,7 +19,7 @@ export interface Draft {
   readonly order: Order;
   /** Distinct, and in the order of their keys. */
   readonly signers: readonly Signer[];
-  /** The default is the chain's minimum. */
+  /** The default is that of `defaultFee`. */
   readonly fee: bigint | undefined;
 }
 
@@ -92,10 +93,10 @@ export class Keyring {
     const { chainId, genesisHash } = chain;
     const { actions, memo } = order;
     const sender = this.sender.address;
-    const fee = fixedFee ?? chain.minimumFee;
+    const fee = fixedFee ?? defaultFee(chain, actions);
 
     const payment = singlePayment(order, sender);
-    if (payment?.asset === COIN && areOnly(signers, sender)) {
+    if (!hasFormat2(chain) && payment?.asset === COIN && areOnly(signers, sender)) {
       const { recipient, amount } = payment;
       return transferMessage(sender, { chainId, nonce, fee, expiryHeight, recipient, amount, memo });
     }

@@ -5,6 +5,7 @@ import { COIN, type Action } from '../actions.js';
 import type { Address } from '../address.js';
 import { concat, equal } from '../bytes.js';
 import { FormatError } from '../errors.js';
+import { reservedFee, type SigningRules } from '../signing-rules.js';
 import { decodeVersion, type Version } from '../store/store.js';
 import type { Transaction, UnsignedTransaction } from '../transaction.js';
 
@@ -40,8 +41,9 @@ export function singlePayment({ actions }: Order, party: Address): Pay | undefin
   return actions.length === 1 && action?.kind === 'Pay' && action.party.equals(party) ? action : undefined;
 }
 
-/** Returns how much of the sender's coin the order is known to use. */
-export function costOf(order: Order, sender: Address, fee: bigint): bigint {
+/** Returns how much of the sender's coin the order is known to use. `signedFee` is undefined for the default. */
+export function costOf(order: Order, sender: Address, rules: SigningRules, signedFee: bigint | undefined): bigint {
+  const fee = reservedFee(rules, signedFee ?? rules.minimumFee);
   const payment = singlePayment(order, sender);
   return payment?.asset === COIN && !payment.recipient.equals(sender) ? fee + payment.amount : fee;
 }

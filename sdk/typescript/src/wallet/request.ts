@@ -14,7 +14,7 @@ import { orderOf } from './order.js';
 
 export interface RequestTerms {
   memo?: Memo;
-  /** The default is the chain's minimum. */
+  /** The highest fee to pay. The default is the minimum, plus what new entries could cost above a price of 1. */
   fee?: bigint;
   /** Your name for the payment, such as an order number. The wallet makes at most one payment for each `id`. */
   id?: string;

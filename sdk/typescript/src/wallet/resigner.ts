@@ -116,7 +116,7 @@ export class Resigner {
     const transaction = await keyring.sign(draft, chain, record.nonce);
     if (cancels !== undefined) return { ...record, cost: 0n, versions: [...record.versions, { transaction, cancels }] };
 
-    const cost = costOf(draft.order, keyring.sender.address, draft.fee ?? chain.minimumFee);
+    const cost = costOf(draft.order, keyring.sender.address, chain, draft.fee);
     return { ...record, cost, versions: [...record.versions, { transaction }] };
   }
 }

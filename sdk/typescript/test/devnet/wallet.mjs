@@ -2,14 +2,42 @@
 
 import assert from 'node:assert/strict';
 
-import { Client, COIN, signTransaction, signTransfer, toHex } from '@bizra/sdk';
+import { Client, COIN, decodeTransaction, fromHex, signTransaction, signTransfer, toHex } from '@bizra/sdk';
 import { openStore } from '@bizra/sdk/node';
 
 import { abandon, nonces, notApplied, until } from '../support/accounts.mjs';
 import { outage, problem, proxy } from '../support/server.mjs';
 
+const signed = ({ entries }) => entries.map(({ transaction }) => decodeTransaction(fromHex(transaction)));
+
 export function walletTests({ url, client, newAccount }) {
+  /** Returns the URL of a proxy that replaces these fields of `/v1/chain`. */
+  const reporting = (t, fields) => proxy(t, url, async ({ path, forward }) => {
+    if (path === '/v1/chain') return Response.json({ ...(await (await forward()).json()), ...fields });
+  });
+
   return {
+    async 'a payment names the genesis from version 5, and is a transfer'(t) {
+      const { genesisHash } = await client.chain();
+      const olderNode = { protocolVersion: undefined };
+      for (const [fields, expected] of [[{}, genesisHash], [{ protocolVersion: 4 }], [olderNode, genesisHash]]) {
+        const { open, to, journal } = await newAccount();
+        await (await open(await reporting(t, fields))).pay({ to, amount: 5n });
+        const [payment] = signed(journal);
+        assert.deepEqual([payment.genesisHash, payment.kind, payment.amount], [expected, 'Transfer', 5n]);
+      }
+    },
+
+    async 'the default fee is a cap that the balance need not cover'(t) {
+      const { open, address, to, journal } = await newAccount();
+      const expensive = await reporting(t, { capacity: { entryPrice: '5000' } });
+      await (await open(expensive)).pay({ to, amount: 5n });
+      assert.deepEqual([signed(journal)[0].fee, (await client.account(address)).balance], [5000n, 994n]);
+
+      const actions = [{ kind: 'Pay', party: address, asset: COIN, recipient: to, amount: 5n }];
+      assert.equal((await new Client(expensive).prepare({ sender: address, signers: [address], actions })).fee, 5000n);
+    },
+
     async 'a payment is delivered after its call has ended, and its cost is reserved until then'(t) {
       const { open, to, received } = await newAccount();
       const node = await outage(t, url);

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 
-const OPTIONS = '--validators 1 --accounts 1 --epoch-blocks 32 --minimum-fee 1 --stop-on-stdin-close'.split(' ');
+const OPTIONS = '--validators 1 --accounts 1 --epoch-blocks 32 --stop-on-stdin-close'.split(' ');
 const START_ATTEMPTS = 5;
 
 /** With `archive`, the devnet continues that recorded chain, whose genesis takes precedence over the options. */

@@ -54,7 +54,7 @@ impl Holder {
         let head = ledger.get_chain(GetChainRequest {}).await?.into_inner();
         let (chain, height) = (ChainId::new(&head.chain_id).unwrap(), head.finalized_height);
         let operation = build(height, Digest(head.finalized_hash.try_into().unwrap()));
-        let terms = Terms { chain, nonce, fee: 0, expiry_height: height + 10_000 };
+        let terms = Terms { chain, nonce, fee: 1, expiry_height: height + 10_000 };
         let bytes = terms.sign(&operation, &SigningKey::from(HOLDER)).unwrap();
         let transaction_id = TransactionId::of(&bytes).0.to_vec();
         let response = ledger.submit(SubmitRequest { transactions: vec![bytes] }).await?;
@@ -128,7 +128,7 @@ async fn an_unapproved_account_with_half_of_the_supply_gains_no_voting_power() -
         network["spec"]["genesis"] = genesis;
     })
     .await?;
-    wait_for_policy(&testbed.scenario, Admission::Approval, "0").await?;
+    wait_for_policy(&testbed.scenario, Admission::Approval, "1").await?;
     let holder = Holder::connect(&testbed.scenario).await?;
 
     // The limits on changes to the set would let this stake in, so only the missing approval keeps it out.

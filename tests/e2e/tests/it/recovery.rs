@@ -148,11 +148,11 @@ async fn a_ready_replacement_without_power_does_not_allow_an_eviction() -> Resul
     let scenario = &testbed.scenario;
     strand(scenario, "demo-v0").await?;
 
-    // The owner has no balance, so a fee holds back the rotation.
+    // A fee that exceeds the owner's balance holds back the rotation.
     let nodes = scenario.api::<BizraNode>();
     let exists = || async { Ok(nodes.get_opt("demo-v0-r1").await?.map(drop).ok_or_else(|| "not yet".to_owned())) };
     scenario.wait("the replacement is created", REPLACEMENT_SECONDS, exists).await?;
-    patch(&scenario.api::<Validator>(), "demo-v0", json!({"spec": {"fee": "1"}})).await?;
+    patch(&scenario.api::<Validator>(), "demo-v0", json!({"spec": {"fee": "1000"}})).await?;
 
     scenario.wait_node_ready("demo-v0-r1", REPLACEMENT_SECONDS).await?;
     scenario.wait_height("demo-v0-r1", testbed.monitor.head() + 50, 60).await?;

@@ -158,8 +158,9 @@ async fn balance_of(scenario: &Scenario, address: &str) -> Result<u64> {
     balance.with_context(|| format!("{account}"))
 }
 
-/// Funds both owners in the genesis.
+/// Funds both owners in the genesis. The chain has no fee, so that their balances show exactly what was refunded.
 fn fund_owners(network: &mut Value) {
+    network["spec"]["minimumFee"] = json!("0");
     let accounts = network["spec"]["genesis"]["accounts"].as_array_mut().unwrap();
     for key in [OWNER, OTHER] {
         accounts.push(json!({"address": account(key), "balance": BALANCE.to_string()}));
@@ -380,7 +381,7 @@ async fn an_operator_killed_repeatedly_during_a_saga_applies_each_step_once() ->
     let applied = status(&scenario).await?.history.into_iter().filter(|done| done.failure.is_none());
     let steps: Vec<SagaStep> = applied.map(|done| done.step).collect();
     assert_eq!(steps, [SagaStep::ReserveStake, SagaStep::RegisterValidator, SagaStep::ActivateValidator]);
-    assert_eq!(balance(&scenario).await?, BALANCE - 1_000);
+    assert_eq!(balance(&scenario).await?, BALANCE - 1_000 - 3, "each step pays the minimum fee once");
     let account = scenario.query("demo-v0", &format!("/v1/accounts/{}", owner())).await?;
     assert_eq!(account["nonce"], 3, "each step is one transaction: {account}");
     scenario.remove().await

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bizra_proto::parameters::Parameters;
-use bizra_proto::policy::{Admission, Policy};
+use bizra_proto::policy::{Admission, DEFAULT_MINIMUM_FEE, Policy};
 use bizra_simplex::types::{Digest, Epoch, Signature, View};
 use bizra_simplex::{Protocol, Vote, VoteKind};
 use bizra_transaction::{
@@ -159,14 +159,16 @@ impl Signer {
         Terms {
             chain: self.head.chain,
             nonce: self.nonce - 1,
-            fee: 0,
+            fee: DEFAULT_MINIMUM_FEE,
             expiry_height: self.head.height + LIFETIME_BLOCKS,
         }
     }
 
-    /// Signs a transfer to a new address.
+    /// Signs a transfer to a new address. One without an amount has no fee either.
     pub(super) fn transfer(&mut self, amount: u64, memo: &[u8]) -> Result<Bytes, DecodeError> {
-        let terms = self.next_terms();
+        let paying = self.next_terms();
+        let is_free = amount == 0;
+        let terms = if is_free { Terms { fee: 0, ..paying } } else { paying };
         self.transfers.get((address(&self.key), terms.nonce), || self.transfer_on(terms, amount, memo))
     }
 

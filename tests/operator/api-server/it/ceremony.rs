@@ -43,10 +43,12 @@ async fn one_network_becomes_four_nodes_with_a_genesis_of_their_keys() {
     assert_eq!(status.genesis_hash, Some(hex::encode(genesis_hash(file.as_bytes()))));
     let names: Vec<&str> = genesis.validators.iter().map(|validator| validator.name.as_str()).collect();
     assert_eq!(names, ["demo-v0", "demo-v1", "demo-v2", "demo-v3"]);
-    assert_eq!(genesis.accounts.len(), 1 + 16);
+    assert_eq!(genesis.accounts.len(), 1 + 4 + 16, "every owner can pay fees");
 
     let applied = scenario.wait_for_condition("demo", condition::POLICY_APPLIED, "True", Some("PolicyInForce")).await;
-    assert_eq!(applied.status.unwrap().admission, Some(Admission::Approval), "the nodes read it from the genesis");
+    let applied = applied.status.unwrap();
+    assert_eq!(applied.admission, Some(Admission::Approval), "the nodes read it from the genesis");
+    assert_eq!(applied.minimum_fee.as_deref(), Some("1"));
 
     let map: ConfigMap = scenario.api().get("demo-genesis").await.unwrap();
     assert_eq!((map.immutable, map.owner_references().len()), (Some(true), 0));

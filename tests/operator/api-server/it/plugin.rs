@@ -72,7 +72,10 @@ async fn doctor_shows_the_checklist_and_fails_a_development_network_only_on_requ
     let _simulation = scenario.simulation();
     let _operator = scenario.operator();
     let genesis = json!({"accounts": [{"address": "ab".repeat(32), "balance": "1"}]});
-    let spec = json!({"chainId": "doctor-1", "genesis": genesis, "service": {"type": "NodePort"}, "networkPolicy": {"clients": []}});
+    let spec = json!({
+        "chainId": "doctor-1", "genesis": genesis, "minimumFee": "0", "service": {"type": "NodePort"},
+        "networkPolicy": {"clients": []},
+    });
     scenario.create_network("demo", spec).await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
     let kubeconfig = cluster().folder().join("kubeconfig").display().to_string();

@@ -96,9 +96,8 @@ async fn kubectl_apply_warns_about_each_mistake_and_not_about_the_recommended_ma
         ),
         (json!({"retention": {"blocks": 100_000}}), Some("can fill up")),
         (json!({"retention": null, "storage": {"autoGrow": {"limit": "500Gi"}}}), None),
-        (json!({"service": {"type": "LoadBalancer"}, "minimumFee": "0"}), Some("for free")),
-        (json!({"service": {"type": "LoadBalancer"}}), None),
-        (json!({"service": {"type": "NodePort"}, "minimumFee": "0", "gateway": {}}), None),
+        (json!({"service": {"type": "LoadBalancer"}}), Some("from outside the cluster")),
+        (json!({"service": {"type": "NodePort"}, "gateway": {}}), None),
     ] {
         let mut spec = starter["spec"].clone();
         spec.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());

@@ -6,7 +6,7 @@ use bizra_ledger::{
     Asset, BlockAccounts, Domain, Effect, EntryKey, ExecutionContext, Failure, Holding, OperationContext, ProofChecks,
     Registry, SideEffects, Skip, StakeTotals, Step, StepAction, Verdict, apply,
 };
-use bizra_node::description::{Unit, actions, asset_of};
+use bizra_node::description::{Cost, Unit, actions, asset_of};
 use bizra_proto::capacity::{AssetCreators, Capacity};
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
@@ -24,24 +24,24 @@ use crate::output::receipt::remedy;
 pub(super) struct Prediction {
     /// The reason for which the chain would not apply it.
     pub(super) obstacle: Option<String>,
-    pub(super) charge: EntryCharge,
+    pub(super) cost: Estimate,
 }
 
-/// The charge for the entries that a transaction would create, in base units of the coin.
+/// What a transaction would cost its sender.
 #[derive(Clone, Copy, Default)]
-pub(super) enum EntryCharge {
+pub(super) enum Estimate {
     #[default]
     Unknown,
-    Expected(u64),
+    Expected(Cost),
     /// Only the first actions were executed.
-    AtLeast(u64),
+    AtLeast(Cost),
 }
 
 /// The result of the ledger's rules.
 struct Execution {
     verdict: Verdict,
     failed_action: Option<u8>,
-    charge: EntryCharge,
+    cost: Estimate,
 }
 
 /// Predicts nothing without a node.
@@ -50,7 +50,7 @@ pub(super) fn predict(draft: &Draft<'_>, state: &State) -> Prediction {
 }
 
 fn try_predict(draft: &Draft<'_>, state: &State) -> Option<Prediction> {
-    let blocked = |cause| Some(Prediction { obstacle: Some(cause), charge: EntryCharge::Unknown });
+    let blocked = |cause| Some(Prediction { obstacle: Some(cause), cost: Estimate::Unknown });
     let chain = state.chain.as_ref()?;
     let balance = state.accounts.get(&draft.sender)?.balance;
     let unfunded = || format!("the sender has {}", Unit::COIN.amount(balance));
@@ -62,9 +62,9 @@ fn try_predict(draft: &Draft<'_>, state: &State) -> Option<Prediction> {
     }
 
     let policy = state.policy().unwrap_or_default();
-    let Execution { verdict, failed_action, charge } = execute(draft, state, chain, policy)?;
+    let Execution { verdict, failed_action, cost } = execute(draft, state, chain, policy)?;
     match (verdict, failed_action) {
-        (Verdict::Applied, _) => Some(Prediction { obstacle: None, charge }),
+        (Verdict::Applied, _) => Some(Prediction { obstacle: None, cost }),
         (Verdict::Skipped(Skip::FeeTooLow), _) => blocked(format!("the chain's minimum fee is {}", policy.minimum_fee)),
         (Verdict::Skipped(Skip::Unpaid | Skip::UnknownSender), _) => {
             blocked(unfunded() + "; fund it, or use --sponsor")
@@ -132,7 +132,7 @@ fn execute(draft: &Draft<'_>, state: &State, chain: &v1::GetChainResponse, polic
     let step = Step {
         sender,
         nonce: accounts.get(sender).nonce,
-        fee: draft.fee.unwrap_or(policy.minimum_fee),
+        fee: draft.signed_fee(state)?,
         expiry_height: 1,
         action,
         envelope: Some(Envelope::new(Digest::default(), draft.signers.iter().copied())),
@@ -143,14 +143,15 @@ fn execute(draft: &Draft<'_>, state: &State, chain: &v1::GetChainResponse, polic
     let capacity = state.capacity().unwrap_or_default();
     registry.set_capacity(Capacity { asset_creators: AssetCreators::Anyone, ..capacity }, &mut entries).ok()?;
 
+    let mut paid = 0;
     let mut context = ExecutionContext {
-        fees: &mut 0,
+        fees: &mut paid,
         money: &mut StakeTotals::default(),
         registry: &mut registry,
         accounts_before: chain.entries,
         effects: Vec::new(),
         turn: OperationContext {
-            rules: Protocol::known(Version(chain.parameters?.protocol_version))?.rules(),
+            rules: Protocol::known(Version(state.signing_rules()?.protocol_version))?.rules(),
             entries: &mut entries,
             height: 1,
             recent_block: &|_| None,
@@ -163,9 +164,10 @@ fn execute(draft: &Draft<'_>, state: &State, chain: &v1::GetChainResponse, polic
 
     let verdict = apply(&step, 1, &mut accounts, &mut context).ok()?;
     let failed_action = if let [Effect::ActionFailed { action }] = context.effects[..] { Some(action) } else { None };
-    let charged = context.effects.iter().find_map(entry_charge).unwrap_or(0);
-    let charge = if is_partial { EntryCharge::AtLeast(charged) } else { EntryCharge::Expected(charged) };
-    Some(Execution { verdict, failed_action, charge })
+    let entry_charge = context.effects.iter().find_map(entry_charge).unwrap_or(0);
+    let cost = Cost { fee: paid.saturating_sub(entry_charge), entry_charge };
+    let cost = if is_partial { Estimate::AtLeast(cost) } else { Estimate::Expected(cost) };
+    Some(Execution { verdict, failed_action, cost })
 }
 
 fn entry_charge(effect: &Effect) -> Option<u64> {

@@ -60,7 +60,7 @@ pub(crate) struct Draft<'a> {
     /// The capacity that a policy vote includes.
     pub(crate) capacity: Option<Capacity>,
     pub(crate) signers: Vec<Address>,
-    /// `None` for the lowest fee that the chain accepts.
+    /// `None` for the default.
     pub(crate) fee: Option<u64>,
     /// The addresses that the user typed.
     pub(crate) entered: &'a [Entered],
@@ -89,6 +89,11 @@ impl<'a> Draft<'a> {
         let genesis_hash = envelope.as_ref().map(|envelope| envelope.genesis_hash);
         let validity = Validity::Fixed { terms: *terms, genesis_hash };
         Self { sender: *sender, action, capacity: *capacity, signers, fee: Some(terms.fee), entered, validity }
+    }
+
+    /// The fee that will be signed, if it is known.
+    fn signed_fee(&self, state: &State) -> Option<u64> {
+        self.fee.or_else(|| Some(state.signing_rules()?.default_fee(self.sender, self.action)))
     }
 
     /// Prints the warnings. On a terminal, it first shows the transaction, and fails unless the user accepts them.
@@ -124,10 +129,10 @@ impl<'a> Draft<'a> {
             warnings.extend(addresses::check(mention, is_checksummed(mention.address), &state));
         }
         warnings.extend(consequences::of(self, &state));
-        let dry_run::Prediction { obstacle, charge } = dry_run::predict(self, &state);
+        let dry_run::Prediction { obstacle, cost } = dry_run::predict(self, &state);
         warnings.extend(obstacle.map(|cause| format!("the transaction would not be applied now, because {cause}")));
         warnings.dedup();
-        Findings { summary: preview::of(self, &state, charge), warnings }
+        Findings { summary: preview::of(self, &state, cost), warnings }
     }
 }
 

@@ -1,17 +1,17 @@
 //! What a person sees before signing: the transaction's description, its expected cost, its chain and its expiry.
 
-use bizra_node::description::{Cost, Description, Unit, escape, grouped};
+use bizra_node::description::{Description, Unit, escape, grouped};
 use bizra_transaction::AnyAction;
 
-use super::dry_run::EntryCharge;
+use super::dry_run::Estimate;
 use super::state::State;
 use super::{Draft, Validity};
 use crate::output::summary::Summary;
 
-pub(super) fn of(draft: &Draft<'_>, state: &State, charge: EntryCharge) -> Summary {
+pub(super) fn of(draft: &Draft<'_>, state: &State, estimate: Estimate) -> Summary {
     let description = Description::new(draft.sender, draft.action, draft.capacity, &state.assets);
     let mut summary = Summary::for_signer(&description);
-    summary.add("total cost", cost(draft, state, charge));
+    summary.add("total cost", cost(draft, state, estimate));
 
     match draft.validity {
         Validity::Fixed { terms, genesis_hash } => {
@@ -29,19 +29,28 @@ pub(super) fn of(draft: &Draft<'_>, state: &State, charge: EntryCharge) -> Summa
     summary
 }
 
-fn cost(draft: &Draft<'_>, state: &State, charge: EntryCharge) -> String {
-    let minimum_fee = state.policy().map(|policy| policy.minimum_fee);
-    let Some(fee) = draft.fee.or(minimum_fee) else {
+fn cost(draft: &Draft<'_>, state: &State, estimate: Estimate) -> String {
+    let Some(fee) = draft.signed_fee(state) else {
         return "the chain's minimum fee, and its charge for any new entries".to_owned();
     };
 
-    let fee_only = Unit::COIN.amount(fee);
-    match (draft.action, charge) {
-        // These create no entries, and the owner of a validator may be exempt from the minimum fee.
-        (AnyAction::Operation(_) | AnyAction::Ballot(_), _) => format!("at most {fee_only}"),
-        (_, EntryCharge::Unknown) => format!("{fee_only} as the fee, and the chain's charge for any new entries"),
-        (_, EntryCharge::Expected(entry_charge)) => format!("{}, estimated", Cost { fee, entry_charge }.sentence()),
-        (_, EntryCharge::AtLeast(entry_charge)) => format!("{} or more", Cost { fee, entry_charge }.sentence()),
+    let signed = Unit::COIN.amount(fee);
+    // These create no entries, and the owner of a validator may be exempt from the minimum fee.
+    if let AnyAction::Operation(_) | AnyAction::Ballot(_) = draft.action {
+        return format!("at most {signed}");
+    }
+
+    let expected = match estimate {
+        Estimate::Unknown => None,
+        Estimate::Expected(cost) => Some(format!("{}, estimated", cost.sentence())),
+        Estimate::AtLeast(cost) => Some(format!("{} or more", cost.sentence())),
+    };
+    let cap = state.signing_rules().and_then(|rules| rules.cost_max(draft.sender, draft.action, fee));
+    match (expected, cap.map(|cap| Unit::COIN.amount(cap))) {
+        (Some(expected), Some(cap)) => format!("{expected}; at most {cap}"),
+        (Some(expected), None) => expected,
+        (None, Some(cap)) => format!("at most {cap}"),
+        (None, None) => format!("at most {signed} as the fee, and the chain's charge for any new entries"),
     }
 }
 

@@ -7,7 +7,7 @@ use bizra_ledger::Account;
 use bizra_node::description::{KnownAssets, actions, asset_of, assets_of, named_roles};
 use bizra_proto::capacity::Capacity;
 use bizra_proto::policy::Policy;
-use bizra_transaction::{Address, AnyAction, AssetId, KeyList};
+use bizra_transaction::{Address, AnyAction, AssetId, KeyList, SigningRules};
 use futures::future::try_join_all;
 
 use super::mentions::mentions;
@@ -58,6 +58,10 @@ impl State {
             }
         }
         Ok(state)
+    }
+
+    pub(super) fn signing_rules(&self) -> Option<SigningRules> {
+        self.chain.as_ref().map(SigningRules::of)
     }
 
     pub(super) fn policy(&self) -> Option<Policy> {

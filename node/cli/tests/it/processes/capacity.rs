@@ -66,9 +66,10 @@ fn a_full_ledger_takes_key_changes_and_freezes_until_a_vote_raises_its_limit() {
     terminal.fails(spam, "RoleRequired");
     let paid = terminal.json("tx send --to @first --amount 5 --key third.key --wait 120");
     let applied = events(&terminal.devnet, "TransactionApplied");
-    assert_eq!(applied.iter().find(|event| event["transactionId"] == paid["id"]).unwrap()["fee"], "9");
+    assert_eq!(applied.iter().find(|event| event["transactionId"] == paid["id"]).unwrap()["fee"], "10");
     let joined = format!("account @third --node {}", terminal.devnet.url(1));
-    let left = (1000 - 3 * 8 - 5 - 9).to_string();
+    // Three assets, three failures and the payment.
+    let left = (1000 - 3 * 9 - 3 - 5 - 10).to_string();
     wait("the charge on the node that joined", || (terminal.json(&joined)["balance"] == left).then_some(()));
 }
 

@@ -47,6 +47,7 @@ mod runbooks;
 mod shell;
 mod shutdown;
 mod signers;
+mod signing_rules;
 mod standalone;
 mod standalone_recovery;
 mod stops;

@@ -55,7 +55,7 @@ fn a_validator_under_another_name_is_known_by_its_key_once_it_is_configured() {
     let refusals = || Some(devnet.metrics(0)?.count("bizra_network_streams_refused_total", &["unknown_name"]));
     wait_for_count("the rejections of the unknown validator", 3, refusals);
     // A client that times out learns that its transaction may still be executed, and how to avoid sending it twice.
-    let (key, recipient, node) = (devnet.path("v0/owner.key"), "07".repeat(32), devnet.url(0));
+    let (key, recipient, node) = (devnet.path("account.key"), "07".repeat(32), devnet.url(0));
     let send = ["tx", "send", "--amount", "0", "--to", &recipient, "--key", &key, "--wait", "1", "--node", &node];
     // A node that is still starting rejects the transaction instead.
     let error = wait("v0 to admit the transaction", || {

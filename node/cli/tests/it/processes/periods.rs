@@ -32,6 +32,9 @@ fn a_new_chain_is_trusted_over_a_weekend_unless_a_founder_has_other_periods() {
     assert!(!fs::read_to_string(folder.path().join("old")).unwrap().contains("parameters"));
     assert_eq!(founder("own", "--unbonding-epochs 9"), Some((10_240, 9, true)));
     assert_eq!(create("new", "--member a --member b"), weekend);
-    assert_eq!(create("mixed", "--member a --member old --member b"), legacy);
+    // The old founder's version has no policy.
+    assert_eq!(create("disputed", "--member a --member old"), None);
+    assert_eq!(["c", "d"].map(|name| founder(name, "--admission stake --minimum-fee 0")), [weekend; 2]);
+    assert_eq!(create("mixed", "--member c --member old --member d"), legacy);
     assert_eq!(create("refused", "--member a --member own"), None);
 }

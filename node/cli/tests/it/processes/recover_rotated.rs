@@ -28,7 +28,7 @@ fn rotate(devnet: &Devnet) {
     let signers = keys.each_ref().map(address);
     let ([sponsor, owner, new @ ..], genesis_hash) = (signers, devnet.genesis().hash);
     let list = KeyList::new(2, new.into()).unwrap();
-    let terms = Terms { chain: ChainId::new("devnet").unwrap(), nonce: 0, fee: 0, expiry_height: 10_000 };
+    let terms = Terms { chain: ChainId::new("devnet").unwrap(), nonce: 0, fee: 1, expiry_height: 10_000 };
     let action = AnyAction::Atomic { actions: vec![Instruction::SetKeys(list.clone()).by(owner)], memo: &[] };
     let unsigned = UnsignedTransaction::format_2(sponsor, &terms, &Envelope::new(genesis_hash, signers), &action);
     let file = devnet.path("rotation.hex");

@@ -66,7 +66,7 @@ async fn transactions_sent_to_full_nodes_are_finalized_while_a_validator_is_kill
             let mut transactions = Vec::new();
             for sender in senders {
                 for nonce in round * TRANSFERS_PER_ROUND..(round + 1) * TRANSFERS_PER_ROUND {
-                    let terms = Terms { chain, nonce, fee: 0, expiry_height };
+                    let terms = Terms { chain, nonce, fee: 1, expiry_height };
                     transactions.push(sender.sign(&terms, &transfer).await.unwrap());
                 }
             }

@@ -100,7 +100,7 @@ fn a_key_that_only_openssl_holds_pays_once_and_reserves_stake() {
         &["tx", "attach", &stake, "--signature", &sign_with_openssl(&key, &stake), "-o", "json"],
     );
     run(&["tx", "submit", &signed, "--node", &node]).unwrap();
-    assert_eq!(process::json(&["account", &from, "--node", &node])["balance"], "73");
+    assert_eq!(process::json(&["account", &from, "--node", &node])["balance"], "71");
 }
 
 #[test]

@@ -47,7 +47,7 @@ impl Setup {
     }
 
     pub(super) async fn entry(&self, (id, amount, nonce, expiry_height): (&str, u64, u64, u64)) -> JournalEntry {
-        let terms = Terms { chain: ChainId::new("devnet").unwrap(), nonce, fee: 0, expiry_height };
+        let terms = Terms { chain: ChainId::new("devnet").unwrap(), nonce, fee: 1, expiry_height };
         let bytes = self.signer.sign(&terms, &AnyAction::Transfer { recipient: self.to, amount, memo: &[] }).await;
         JournalEntry { id: id.to_owned(), transaction: hex::encode(bytes.unwrap()), cancels: None }
     }

@@ -199,7 +199,7 @@ impl Lifecycle {
     }
 
     fn view(&self, state: &State, owner: [u8; 32]) -> OwnerView {
-        let mut view = OwnerView { policy: self.network.spec.policy(), ..OwnerView::default() };
+        let mut view = OwnerView { policy: self.network.spec.genesis_policy(), ..OwnerView::default() };
         let chain = &mut view.validator;
         (chain.registered, chain.reserved_stake, chain.consensus_key) = (true, 1, self.keys[state.registered].to_vec());
         (chain.node_name, chain.status) = (NAMES[0].to_owned(), "Active".to_owned());

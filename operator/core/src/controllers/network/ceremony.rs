@@ -299,8 +299,9 @@ fn compose(
     let parameters = network.spec.genesis.parameters.as_ref();
     let parameters = parameters.map_or_else(Parameters::recommended, LedgerParametersSpec::of_genesis);
     let parameters = Parameters { protocol_version, ..parameters };
-    // Older nodes cannot read a genesis with a policy. The owners vote for it after the upgrade.
-    let policy = if protocol_version >= POLICY_PROTOCOL_VERSION { network.spec.policy() } else { Policy::default() };
+    // Older nodes cannot read a genesis with a policy. The owners vote for what the spec states after the upgrade.
+    let policy =
+        if protocol_version >= POLICY_PROTOCOL_VERSION { network.spec.genesis_policy() } else { Policy::default() };
 
     let validator = |(name, report): (String, KeyReport)| GenesisValidator {
         name,

@@ -53,18 +53,21 @@ fn a_genesis_is_composed_when_every_validator_has_proven_its_key() {
         assert_eq!(validator.granted_power(&genesis.parameters), Some(0));
     }
     let spare: Vec<String> = genesis.accounts.iter().map(|account| account.address.clone()).collect();
-    assert_eq!(spare, (4..20).map(owner).collect::<Vec<_>>());
-    assert!(genesis.accounts.iter().all(|account| account.balance == "1000"));
+    assert_eq!(spare, (0..20).map(owner).collect::<Vec<_>>());
+    let balances: Vec<&str> = genesis.accounts.iter().map(|account| account.balance.as_str()).collect();
+    assert_eq!(balances, [vec!["16"; 4], vec!["1016"; 16]].concat());
 }
 
 #[test]
 fn a_chain_starts_at_the_newest_version_of_all_nodes_and_with_the_policy_if_that_version_has_one() {
+    use bizra_proto::policy::Admission;
+
     let (network, latest) = (network("demo-1"), Protocol::LATEST.version().0);
     let start = |versions: &[Option<u32>]| {
         let file = composed(&network, &reports_of(versions));
         (file.genesis.parameters.protocol_version, file.policy)
     };
-    assert_eq!(start(&[Some(latest); 4]), (latest, network.spec.policy()));
+    assert_eq!(start(&[Some(latest); 4]), (latest, Policy { admission: Admission::Approval, minimum_fee: 1 }));
     assert_eq!(start(&[Some(latest + 1); 4]).0, latest, "the operator must be able to verify the chain");
     assert_eq!(start(&[Some(4), Some(3), Some(4), Some(4)]), (3, Policy::default()));
     assert_eq!(start(&[Some(4), Some(4), Some(4), Some(4), None]), (2, Policy::default()), "a released full node");
@@ -73,7 +76,7 @@ fn a_chain_starts_at_the_newest_version_of_all_nodes_and_with_the_policy_if_that
 #[test]
 fn a_released_node_gets_a_genesis_without_new_fields() {
     let mut network = network("demo-1");
-    network.spec.minimum_fee = "5".to_owned();
+    network.spec.minimum_fee = Some("5".to_owned());
     let file = composed(&network, &reports_of(&[Some(4), Some(4), None, Some(4)]));
     let map = genesis::config_map("demo", "default", &file).unwrap();
     let written: serde_json::Value = serde_json::from_str(&map.data.unwrap()[genesis::FILE]).unwrap();
@@ -89,12 +92,12 @@ fn a_released_node_gets_a_genesis_without_new_fields() {
 #[test]
 fn a_genesis_with_a_minimum_fee_funds_the_owners_and_stays_valid_when_the_policy_changes() {
     let mut network = network("demo-1");
-    network.spec.minimum_fee = "5".to_owned();
+    network.spec.minimum_fee = Some("5".to_owned());
     let file = composed(&network, &reports_of(&[Some(4); 4]));
     let balances: Vec<&str> = file.genesis.accounts.iter().map(|account| account.balance.as_str()).collect();
     assert_eq!(balances, [vec!["80"; 4], vec!["1080"; 16]].concat());
     let map = genesis::config_map("demo", "default", &file).unwrap();
-    (network.spec.admission, network.spec.minimum_fee) = (crate::api::Admission::Stake, "0".to_owned());
+    (network.spec.admission, network.spec.minimum_fee) = (crate::api::Admission::Stake, Some("0".to_owned()));
     assert_eq!(genesis_of(&network, &map).map(|(genesis, _)| genesis), Ok(file.genesis));
 }
 

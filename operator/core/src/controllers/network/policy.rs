@@ -30,7 +30,7 @@ pub(super) struct InForce {
 impl InForce {
     /// True if the spec differs in a setting on which owners can vote.
     pub(super) fn needs_votes(self, spec: &NetworkSpec) -> bool {
-        self.protocol_version >= POLICY_PROTOCOL_VERSION && self.policy != spec.policy()
+        self.protocol_version >= POLICY_PROTOCOL_VERSION && self.policy != spec.policy(self.policy.minimum_fee)
             || self.protocol_version >= CAPACITY_PROTOCOL_VERSION && self.missing_capacity(spec).is_some()
     }
 
@@ -70,10 +70,10 @@ pub(super) fn condition(
     let Some(in_force @ InForce { policy, capacity, protocol_version, total_power }) = in_force else {
         return last_known(network);
     };
-    let wanted = network.spec.policy();
+    let wanted = network.spec.policy(policy.minimum_fee);
     let missing = in_force.missing_capacity(&network.spec);
     if policy == wanted && missing.is_none() {
-        return applied(&network.spec);
+        return applied(policy, &network.spec);
     }
 
     let voters = observed.validators.iter().filter(|validator| {
@@ -118,8 +118,8 @@ fn capacity_options(Capacity { entry_price, entries_max, asset_creators }: Capac
     format!(" --entry-price {entry_price} --entries-max {entries_max} --asset-creators {creators}")
 }
 
-fn applied(spec: &NetworkSpec) -> (ConditionStatus, Reason) {
-    let settings = describe(spec.policy(), spec.capacity());
+fn applied(policy: Policy, spec: &NetworkSpec) -> (ConditionStatus, Reason) {
+    let settings = describe(policy, spec.capacity());
     (ConditionStatus::True, Reason::new(Code::PolicyInForce, format!("the chain has {settings}")))
 }
 
@@ -128,13 +128,13 @@ fn applied(spec: &NetworkSpec) -> (ConditionStatus, Reason) {
 fn last_known(network: &Network) -> (ConditionStatus, Reason) {
     let spec = &network.spec;
     let old = network.status.as_ref();
-    let was_applied = old.is_some_and(|old| {
-        old.admission == Some(spec.admission)
-            && old.minimum_fee.as_ref() == Some(&spec.minimum_fee)
-            && spec.capacity().is_none_or(|wanted| old.capacity == Some(wanted.into()))
-    });
-    if was_applied {
-        return applied(spec);
+    if let Some(old) = old
+        && let Some(fee) = old.minimum_fee.as_ref().and_then(|fee| fee.parse().ok())
+        && old.admission == Some(spec.admission)
+        && spec.policy(fee).minimum_fee == fee
+        && spec.capacity().is_none_or(|wanted| old.capacity == Some(wanted.into()))
+    {
+        return applied(spec.policy(fee), spec);
     }
 
     let previous = old.and_then(|old| find(&old.conditions, POLICY_APPLIED));

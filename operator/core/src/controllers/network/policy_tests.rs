@@ -37,7 +37,7 @@ fn reported(network: &Network, observed: &Observed) -> String {
 #[test]
 fn a_difference_from_the_spec_is_reported_with_its_cause_and_remedy() {
     let mut network = network("demo-1");
-    let (approval, stake) = (Some(network.spec.policy()), Some(Policy::default()));
+    let (approval, stake) = (Some(network.spec.policy(0)), Some(Policy::default()));
     let command = "must each run: bizra-node validator approve-policy --admission approval --minimum-fee 0";
     let with = |version, policies, keys| reported(&network, &observed(version, policies, keys));
     for (reported, start, remedy) in [
@@ -55,9 +55,24 @@ fn a_difference_from_the_spec_is_reported_with_its_cause_and_remedy() {
 }
 
 #[test]
+fn an_unset_minimum_fee_accepts_the_one_in_force() {
+    let mut network = network("demo-1");
+    for fee in [0, 1, 7] {
+        let observed = observed(4, [Some(network.spec.policy(fee)); 4], 4);
+        let reported = reported(&network, &observed);
+        assert!(reported.starts_with("True/") && reported.ends_with(&format!("minimum fee of {fee}")), "{reported}");
+        assert!(!in_force(&observed).unwrap().needs_votes(&network.spec));
+    }
+
+    let free = observed(4, [Some(network.spec.policy(0)); 4], 4);
+    network.spec.minimum_fee = Some("1".to_owned());
+    assert!(reported(&network, &free).starts_with("False/Approving"));
+}
+
+#[test]
 fn a_capacity_that_differs_from_the_spec_needs_version_6_and_votes() {
     let mut network = network("demo-1");
-    let policies = [Some(network.spec.policy()); 4];
+    let policies = [Some(network.spec.policy(0)); 4];
     network.spec.capacity = serde_json::from_value(json!({})).unwrap();
     assert!(reported(&network, &observed(5, policies, 4)).starts_with("True/"));
     network.spec.capacity = serde_json::from_value(json!({"entryPrice": "7"})).unwrap();
@@ -74,13 +89,13 @@ fn a_capacity_that_differs_from_the_spec_needs_version_6_and_votes() {
 
 #[test]
 fn one_validator_cannot_hide_admission_by_stake() {
-    let (approval, stake) = (Some(network("demo-1").spec.policy()), Some(Policy::default()));
+    let (approval, stake) = (Some(network("demo-1").spec.policy(0)), Some(Policy::default()));
     assert_eq!(in_force(&observed(4, [approval, stake, stake, stake], 4)).map(|in_force| in_force.policy), stake);
 }
 
 #[test]
 fn pool_nodes_cannot_outvote_the_only_validator_of_a_member() {
-    let (approval, stake) = (Some(network("demo-1").spec.policy()), Some(Policy::default()));
+    let (approval, stake) = (Some(network("demo-1").spec.policy(0)), Some(Policy::default()));
     let mut observed = network_observed();
     observed.nodes.clear();
     for (name, policy, power) in [("demo-v0", stake, 1), ("readers-0", approval, 0), ("readers-1", approval, 0)] {

@@ -111,14 +111,7 @@ pub(super) fn sign(
     let terms = terms(chain_id, view, view.nonce, fee)?;
     let action = action(operation, proof)?;
 
-    let sender = owner.address();
-    let signers = keys::signers(view, owner);
-    let unsigned = if signers == [sender] {
-        UnsignedTransaction::new(sender, &terms, &action).map_err(|error| build_error(&error))?
-    } else {
-        let envelope = Envelope::new(view.genesis_hash, signers);
-        UnsignedTransaction::format_2(sender, &terms, &envelope, &action).map_err(|error| build_error(&error))?
-    };
+    let unsigned = encode(view, owner.address(), keys::signers(view, owner), &terms, &action)?;
     let capacity = if let saga::Operation::VoteCapacity(_, capacity) = operation { Some(*capacity) } else { None };
     let unsigned = unsigned.with_capacity(capacity).map_err(|error| build_error(&error))?;
 
@@ -139,14 +132,29 @@ pub(super) fn prepare_transfer(
         return Ok(Outcome::Done);
     };
 
-    let terms = terms(&network.spec.chain_id, view, funds.nonce, view.policy.minimum_fee)?;
+    let terms = terms(&network.spec.chain_id, view, funds.nonce, funding::fee(view))?;
     let action = AnyAction::Transfer { recipient, amount, memo: &[] };
-    let unsigned = UnsignedTransaction::new(sender, &terms, &action).map_err(|error| build_error(&error))?;
+    let unsigned = encode(view, sender, vec![sender], &terms, &action)?;
     let bytes = unsigned.sign_all(&key.signing_keys()).map_err(|error| build_error(&error))?;
 
     // A separate step would make the status unreadable for the previous operator after a rollback.
     let pending = pending(validator, SagaStep::ReserveStake, &terms, &bytes);
     Ok(Outcome::Prepared(Box::new(PendingTransaction { spare_owner: Some(sender.to_string()), ..pending })))
+}
+
+/// Uses format 2, which names the genesis, unless the chain is too old for it. Such a chain has no account keys either.
+fn encode(
+    view: &OwnerView,
+    sender: Address,
+    signers: Vec<Address>,
+    terms: &Terms,
+    action: &AnyAction<'_>,
+) -> Result<UnsignedTransaction, ReconcileError> {
+    if !view.signing_rules().has_format_2() {
+        return UnsignedTransaction::new(sender, terms, action).map_err(|error| build_error(&error));
+    }
+    let envelope = Envelope::new(view.genesis_hash, signers);
+    UnsignedTransaction::format_2(sender, terms, &envelope, action).map_err(|error| build_error(&error))
 }
 
 fn terms(chain_id: &str, view: &OwnerView, nonce: u64, fee: u64) -> Result<Terms, ReconcileError> {

@@ -104,7 +104,7 @@ pub fn next(view: &OwnerView, owner: &[u8; 32], network: &Network, peers: &[Arc<
         return None;
     }
 
-    let policy = network.spec.policy();
+    let policy = network.spec.policy(view.policy.minimum_fee);
     if view.set.protocol_version >= CAPACITY_PROTOCOL_VERSION
         && let Some(capacity) = network.spec.capacity()
         && view.validator.capacity_vote.as_ref().map_or(view.capacity != capacity, |vote| *vote != capacity.into())

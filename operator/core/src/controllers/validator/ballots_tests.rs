@@ -129,7 +129,7 @@ fn a_validator_that_is_deleted_during_the_vote_leaves_no_approval() {
 #[test]
 fn an_upgraded_chain_gets_the_policy_of_the_spec_once_it_has_version_4() {
     let mut network = network("demo-1");
-    "3".clone_into(&mut network.spec.minimum_fee);
+    network.spec.minimum_fee = Some("3".to_owned());
     let mut world = World::start(network, Protocol::V3, Policy::default());
     world.chain.upgrade_nodes();
     world.settle();
@@ -141,18 +141,31 @@ fn an_upgraded_chain_gets_the_policy_of_the_spec_once_it_has_version_4() {
 }
 
 #[test]
+fn a_running_chain_keeps_its_minimum_fee_unless_the_spec_states_one() {
+    for (protocol, minimum_fee) in [(Protocol::V3, 0), (Protocol::V4, 0), (Protocol::LATEST, 0), (Protocol::LATEST, 7)]
+    {
+        // The operator votes for another admission mode, and that vote includes a fee.
+        let mut world = World::start(network("demo-1"), protocol, Policy { admission: Admission::Stake, minimum_fee });
+        world.chain.upgrade_nodes();
+        world.run(3);
+        assert_eq!(world.chain.owner(address(0)).policy, Policy { admission: Admission::Approval, minimum_fee });
+        assert!((0..4).all(|ordinal| world.steps(ordinal) == [SagaStep::UpdatePolicy]), "{:?}", world.applied);
+    }
+}
+
+#[test]
 fn an_upgraded_chain_gets_the_capacity_of_the_spec_and_keeps_it_without_one() {
     let mut network = network("demo-1");
     let wanted = serde_json::json!({"entriesMax": 500, "assetCreators": "Owners"});
     network.spec.capacity = Some(serde_json::from_value(wanted).unwrap());
-    let policy = network.spec.policy();
+    let policy = network.spec.genesis_policy();
     let mut world = World::start(network, Protocol::V5, policy);
     world.chain.upgrade_nodes();
     world.settle();
     assert_eq!(world.applied, BTreeMap::new());
     world.run(3);
     assert!((0..4).all(|ordinal| world.steps(ordinal) == [SagaStep::UpdatePolicy]), "{:?}", world.applied);
-    (world.network.spec.capacity, world.network.spec.minimum_fee) = (None, "3".to_owned());
+    (world.network.spec.capacity, world.network.spec.minimum_fee) = (None, Some("3".to_owned()));
     world.run(2);
     let view = world.chain.owner(address(0));
     assert_eq!(view.policy.minimum_fee, 3);

@@ -90,7 +90,7 @@ struct Chain {
 }
 
 fn hashed_chain(ledger: TestChain, network: Network) -> Arc<Hashed<Chain>> {
-    let hash = hash_of(&(ledger.fingerprint() + &network.spec.minimum_fee));
+    let hash = hash_of(&(ledger.fingerprint() + network.spec.minimum_fee.as_deref().unwrap_or_default()));
     let owner = owner(OWNER_SEED).address();
     Arc::new(Hashed { value: Chain { view: ledger.owner(owner), ledger, network, owner: owner.0 }, hash })
 }

@@ -7,14 +7,14 @@
 use std::sync::Arc;
 
 use bizra_proto::ceremony::Genesis;
-use bizra_transaction::Address;
+use bizra_transaction::{Address, AnyAction};
 use kube::ResourceExt as _;
 
 use super::observe::known_address;
 use crate::{
     api::{Network, Validator},
     domain::ownership::{Ownership, ownership},
-    ledger::{Funds, OwnerKey, OwnerSeed},
+    ledger::{Funds, OwnerKey, OwnerSeed, OwnerView},
     resources::names,
 };
 
@@ -68,6 +68,12 @@ pub(super) fn spare_keys(
         (is_funded && !is_used).then_some(key)
     };
     (own_ordinal.saturating_add(1)..ORDINALS_MAX).rev().filter_map(spare).collect()
+}
+
+/// The fee of a transfer between two owners. It does not depend on the accounts or the amount.
+pub(super) fn fee(view: &OwnerView) -> u64 {
+    let transfer = AnyAction::Transfer { recipient: Address([1; 32]), amount: 1, memo: &[] };
+    view.signing_rules().default_fee(Address([0; 32]), &transfer)
 }
 
 /// The next transfer toward the `missing` amount. `None` if the spare owners together have less.

@@ -46,7 +46,7 @@ impl World {
         let others = (20..24).map(|seed| founder(&owner(seed), &format!("other-{seed}"), 10_000));
         let founders = others.chain([founder(&owner(7), NODE, 600)]).collect();
         let funds = [7, 9].map(|seed| (owner(seed).address(), 1_000));
-        let chain = TestChain::new(founders, &funds, test_chain::parameters(), network("demo-1").spec.policy());
+        let chain = TestChain::new(founders, &funds, test_chain::parameters(), network("demo-1").spec.genesis_policy());
         let mut world = Self { chain, validator: held(validator(&json!({}))), secret: (7, &[7]), silence: None };
         assert_eq!((world.reconcile(), world.reasons()), (None, ["Active", "OwnerCanRotate"]));
         world

@@ -412,7 +412,7 @@ fn plan_funding(
 
     plan.needs_spares = true;
     let spares = observed.spares.as_deref().unwrap_or_default();
-    match funding::next_transfer(spares, shortfall.missing, view.policy.minimum_fee) {
+    match funding::next_transfer(spares, shortfall.missing, funding::fee(view)) {
         None => {
             reason.message = format!("the spare owners have too little left, and {}", reason.message);
             plan.waiting = Some(reason);

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use bizra_simplex::Protocol;
+use bizra_transaction::AnyTransaction;
 use proptest::prelude::*;
 use serde_json::json;
 
@@ -13,7 +14,7 @@ use super::{
     rejection,
     report::status,
     saga::Operation,
-    test_chain::{UNBONDING, VERSIONS},
+    test_chain::{GENESIS_HASH, UNBONDING, VERSIONS},
     test_network::{PRICE, World, address, name},
 };
 use crate::{
@@ -22,8 +23,10 @@ use crate::{
     domain::conditions::{Reason, find},
 };
 
+/// The chain has no fee, so that balances show only the movements of stakes.
 fn network_of(validators: i32) -> Network {
     let mut network = network("demo-1");
+    network.spec.minimum_fee = Some("0".to_owned());
     network.spec.validators = validators;
     network
 }
@@ -82,7 +85,7 @@ fn spare_owners_pay_the_fees_once_the_owners_own_are_used_up() {
     for admission in [Admission::Approval, Admission::Stake] {
         let mut network = network_of(5);
         network.spec.admission = admission;
-        "10".clone_into(&mut network.spec.minimum_fee);
+        network.spec.minimum_fee = Some("10".to_owned());
         let mut world = World::endowed(network, Protocol::LATEST);
         for _ in 0..10 {
             scale_down(&mut world);
@@ -90,6 +93,42 @@ fn spare_owners_pay_the_fees_once_the_owners_own_are_used_up() {
             assert_complete(&world);
         }
         assert!(world.chain.fees() > 16 * 10);
+    }
+}
+
+#[test]
+fn with_the_default_fee_a_network_scales_and_replaces_a_stake_that_is_unbonding() {
+    let mut network = network("demo-1");
+    network.spec.validators = 5;
+    let mut world = World::endowed(network, Protocol::LATEST);
+    for _ in 0..10 {
+        scale_down(&mut world);
+        scale_up(&mut world);
+        assert_complete(&world);
+    }
+    assert!(world.chain.fees() > 16, "the owner's own funds did not suffice");
+
+    scale_down(&mut world);
+    world.send(4, &Operation::Release(PRICE));
+    scale_up(&mut world);
+    assert_complete(&world);
+}
+
+#[test]
+fn steps_and_transfers_name_the_genesis_from_version_5() {
+    for (protocol, genesis_hash) in [(Protocol::V4, None), (Protocol::V5, Some(GENESIS_HASH))] {
+        let mut world = with_released_stake(network_of(5), protocol);
+        world.signed.clear();
+        scale_up(&mut world);
+        assert_complete(&world);
+
+        let signed: Vec<_> = world.signed.iter().map(|bytes| AnyTransaction::decode_any(bytes).unwrap()).collect();
+        for kind in ["Transfer", "ReserveStake", "ActivateValidator", "ApproveValidator"] {
+            assert!(signed.iter().any(|transaction| transaction.action.name() == kind), "{kind}");
+        }
+        for transaction in signed {
+            assert_eq!(transaction.envelope.map(|envelope| envelope.genesis_hash), genesis_hash);
+        }
     }
 }
 

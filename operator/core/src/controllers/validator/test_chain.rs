@@ -28,7 +28,7 @@ pub(super) const UNBONDING: u64 = 2;
 pub(super) const ERA_BLOCKS: u64 = 128;
 /// The last version whose epochs are eras, and the latest one.
 pub(super) const VERSIONS: [Protocol; 2] = [Protocol::V6, Protocol::LATEST];
-const GENESIS_HASH: Digest = Digest([1; 32]);
+pub(super) const GENESIS_HASH: Digest = Digest([1; 32]);
 
 #[derive(Clone, Debug)]
 pub(super) struct TestChain {

@@ -91,6 +91,8 @@ pub(super) struct World {
     pub silent: Vec<&'static str>,
     /// Every transaction of a Validator's owner that took effect.
     pub applied: BTreeMap<usize, Vec<SagaStep>>,
+    /// Every submitted transaction.
+    pub signed: Vec<Vec<u8>>,
 }
 
 impl World {
@@ -103,8 +105,8 @@ impl World {
     pub(super) fn at(protocol: Protocol, admission: api::Admission, minimum_fee: u64) -> Self {
         let mut network = network("demo-1");
         network.spec.admission = admission;
-        network.spec.minimum_fee = minimum_fee.to_string();
-        let policy = network.spec.policy();
+        network.spec.minimum_fee = Some(minimum_fee.to_string());
+        let policy = network.spec.genesis_policy();
         Self::start(network, protocol, policy)
     }
 
@@ -119,7 +121,7 @@ impl World {
     /// A network with the accounts and the Validators that the operator creates for this spec.
     pub(super) fn endowed(network: Network, protocol: Protocol) -> Self {
         let count = usize::try_from(network.spec.validators).unwrap();
-        let policy = network.spec.policy();
+        let policy = network.spec.genesis_policy();
         let mut genesis = genesis(count, protocol);
         genesis.accounts = owners::endow(&mut genesis.validators, &network, &genesis.parameters, policy, &seed());
 
@@ -146,6 +148,7 @@ impl World {
             keyless: BTreeSet::new(),
             silent: Vec::new(),
             applied: BTreeMap::new(),
+            signed: Vec::new(),
         }
     }
 
@@ -242,6 +245,7 @@ impl World {
         if let Some(rejection) = self.rejection {
             return Outcome::Rejected(rejection.to_owned());
         }
+        self.signed.push(hex::decode(&pending.bytes).unwrap());
         let rival = self.pool.insert((ordinal, pending.spare_owner.clone(), pending.nonce), pending.clone());
         assert!(rival.as_ref().is_none_or(|rival| rival.id == pending.id), "{rival:?} has the nonce of {pending:?}");
         Outcome::Done

@@ -18,7 +18,7 @@ from .store import GROUP_MAX
 
 @dataclass(eq=False, slots=True)
 class Call:
-    """Without a `request`, the call only waits for its ID, or cancels it. `fee` is None for the chain's minimum."""
+    """Without a `request`, the call only waits for its ID, or cancels it. `fee` is None for the default."""
 
     id: str
     request: Atomic | None = None

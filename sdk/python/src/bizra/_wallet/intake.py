@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from .._retry import READ_RETRY_SECONDS, Backoff
+from .._signing_rules import default_fee, reserved_fee
 from ..address import Address
 from ..errors import DecodeError, PaymentConflict, RequestError, SignerError, StoreError
 from ..responses import Account, Chain
@@ -233,9 +234,9 @@ class Intake:
         plans = []
         for call in calls:
             assert call.request is not None
-            fee = chain.minimum_fee if call.fee is None else call.fee
+            fee = default_fee(chain, call.request.actions) if call.fee is None else call.fee
             signers = keyring.signers_with(call.co_signers)
-            cost = cost_of(call.request, keyring.sender, fee)
+            cost = cost_of(call.request, keyring.sender, reserved_fee(chain, fee))
 
             if refusal := budget.refusal(call.request, signers, fee, cost):
                 # An unsigned version states the request, so that another request with this ID can be told apart.

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import groupby, islice
 from typing import NamedTuple
 
+from .._signing_rules import has_format_2
 from ..actions import COIN, Pay
 from ..address import Address
 from ..errors import SignerError
@@ -73,11 +74,11 @@ class Keyring:
         return body
 
     def draft(self, request: Atomic, signers: Signers, chain: Chain, nonce: int, fee: int, expiry_height: int) -> Draft:
-        """Uses format 1 where possible, which every protocol version accepts."""
+        """Uses format 1 only for a plain payment on a chain that lacks format 2."""
         header = _Header(chain.chain_id, self.sender, nonce, fee, expiry_height)
         pay = single_payment(request, self.sender)
         signs_alone = len(signers) == 1 and signers[0].address == self.sender
-        if pay and pay.asset == COIN and signs_alone:
+        if not has_format_2(chain) and pay and pay.asset == COIN and signs_alone:
             return Draft(encode_transfer(pay.recipient, pay.amount, request.memo, header), signers)
 
         keys = {signer.address for signer in signers}

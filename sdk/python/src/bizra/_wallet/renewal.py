@@ -4,6 +4,7 @@ import time
 from functools import cache
 from typing import NamedTuple
 
+from .._signing_rules import default_fee, reserved_fee
 from ..errors import DecodeError, StoreError
 from ..transaction import Atomic, Transaction
 from .context import Context
@@ -17,7 +18,7 @@ _EXPIRY_MAX_BLOCKS = 100_000
 
 
 class _Permit(NamedTuple):
-    """What the wallet may sign. `fee` is None for the chain's minimum."""
+    """What the wallet may sign. `fee` is None for the default."""
 
     request: Atomic
     signers: Signers
@@ -78,10 +79,10 @@ class Renewal:
     def _sign(self, record: Record, permit: _Permit, cancels: str | None) -> Record:
         keyring = self._context.keyring
         chain = self._chain()
-        fee = chain.minimum_fee if permit.fee is None else permit.fee
+        fee = default_fee(chain, permit.request.actions) if permit.fee is None else permit.fee
 
         encoded = keyring.sign(permit.request, permit.signers, chain, record.signed_nonce, fee)
-        cost = cost_of(permit.request, keyring.sender, fee) if cancels is None else 0
+        cost = cost_of(permit.request, keyring.sender, reserved_fee(chain, fee)) if cancels is None else 0
         return record.with_version(Version(encoded, cancels), cost)
 
     def _would_renewal_help(self, transaction: Transaction, response: Response) -> bool:

@@ -80,8 +80,8 @@ async fn compare_state(node: &str, client: &Client) {
 async fn compare_transactions(client: &Client) {
     let failed = "SELECT nonce, failure, failed_action FROM bizra.transactions WHERE failed_action >= 0 ORDER BY 1";
     assert_eq!(text(client, failed, &[]).await, "(5,CapExceeded,0) (6,InsufficientBalance,2) (8,HolderFrozen,1)");
-    let charged = "SELECT nonce, fee FROM bizra.transactions WHERE memo = $1 AND fee <> 2 ORDER BY 1";
-    assert_eq!(text(client, charged, &[&MEMO]).await, "(0,29) (4,4) (7,3) (10,10) (11,10)");
+    let charged = "SELECT nonce, fee FROM bizra.transactions WHERE memo = $1 AND fee <> 1 ORDER BY 1";
+    assert_eq!(text(client, charged, &[&MEMO]).await, "(0,28) (4,3) (7,2) (10,9) (11,9)");
 
     let history = "SELECT nonce, incoming FROM bizra.account_transactions JOIN bizra.transactions USING (height, index)
          WHERE account = $1 AND kind = 'Atomic' ORDER BY 1";

@@ -24,7 +24,8 @@ pub(crate) const OUTSIDER: u8 = 105;
 /// The memo of every transaction, which is not valid as text.
 pub(crate) const MEMO: &[u8] = b"\0'\\.\n\xff";
 
-const FEE: u64 = 2;
+/// The minimum fee of a devnet.
+const FEE: u64 = 1;
 
 fn key(seed: u8) -> SigningKey {
     SigningKey::from([seed; 32])
@@ -128,12 +129,12 @@ fn transactions() -> Vec<(Vec<PartyAction>, &'static str)> {
             ],
             "",
         ),
-        // 12: A single payment by the sender is stored both as a transfer and as an action.
+        // 12: A single payment by the sender, with other signers, is stored both as a transfer and as an action.
         (vec![pay(coin, sponsor, buyer, 9)], ""),
     ]
 }
 
-/// Sends a transfer in format 1, and waits until it is applied.
+/// Sends a plain payment, and waits until it is applied.
 pub(crate) fn pay(node: &str, key_file: &str, recipient: &str, amount: u64) {
     let mut command = Command::new(named("BIZRA_NODE_BINARY"));
     command.args(["tx", "send", "--wait", "--node", node, "--key", key_file, "--to", recipient]);

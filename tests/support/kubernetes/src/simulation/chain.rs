@@ -162,7 +162,8 @@ impl Chain {
 
     pub(super) fn release_stake(&mut self, owner: &OwnerKey) {
         let nonce = self.ledger.account(owner.address()).nonce;
-        let terms = Terms { chain: self.id, nonce, fee: 0, expiry_height: self.ledger.height() + BLOCKS_PER_ROUND };
+        let fee = self.ledger.registry().policy().minimum_fee;
+        let terms = Terms { chain: self.id, nonce, fee, expiry_height: self.ledger.height() + BLOCKS_PER_ROUND };
         let amount = self.ledger.validator(owner.address()).reserved_stake;
         let bytes = terms.sign(&Operation::ReleaseStake { amount }, owner.signing_keys()[0]).unwrap();
         self.submitted.insert(TransactionId::of(&bytes), bytes.to_vec());

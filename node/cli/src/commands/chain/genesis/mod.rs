@@ -13,7 +13,7 @@ use bizra_node::util::clock::now_milliseconds;
 use bizra_node::util::folder;
 use bizra_proto::ceremony::{Genesis, GenesisAccount, GenesisFile, GenesisValidator, KeyReport, genesis_hash};
 use bizra_proto::parameters::{Parameters, TRUST_PERIOD_RECOMMENDED};
-use bizra_proto::policy::{Admission, Policy};
+use bizra_proto::policy::{Admission, DEFAULT_MINIMUM_FEE, POLICY_PROTOCOL_VERSION, Policy};
 use bizra_simplex::{Protocol, Thresholds};
 use clap::Args;
 use serde::Serialize;
@@ -101,16 +101,26 @@ impl PeriodOptions {
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub struct PolicyOptions {
     /// How validators join a new chain: `approval` by more than two thirds of the voting power, or by `stake` alone.
-    #[arg(long, value_name = "MODE", default_value = "stake")]
-    pub admission: Admission,
-    /// The lowest fee with which a transaction of a new chain is included, in base units.
-    #[arg(long, value_name = "AMOUNT", default_value_t = 0)]
-    pub minimum_fee: u64,
+    /// Defaults to `approval` in `genesis`, and to `stake` in `devnet`.
+    #[arg(long, value_name = "MODE")]
+    pub admission: Option<Admission>,
+    /// The lowest fee with which a transaction of a new chain is included, in base units. Defaults to 1.
+    #[arg(long, value_name = "AMOUNT")]
+    pub minimum_fee: Option<u64>,
 }
 
-impl From<PolicyOptions> for Policy {
-    fn from(PolicyOptions { admission, minimum_fee }: PolicyOptions) -> Self {
-        Self { admission, minimum_fee }
+impl PolicyOptions {
+    /// The policy of a chain that starts at this version. One that starts before version 4 cannot have the defaults.
+    pub(crate) fn policy(self, protocol_version: u32, default_admission: Admission) -> Policy {
+        let defaults = if protocol_version >= POLICY_PROTOCOL_VERSION {
+            Policy { admission: default_admission, minimum_fee: DEFAULT_MINIMUM_FEE }
+        } else {
+            Policy::default()
+        };
+        Policy {
+            admission: self.admission.unwrap_or(defaults.admission),
+            minimum_fee: self.minimum_fee.unwrap_or(defaults.minimum_fee),
+        }
     }
 }
 
@@ -146,6 +156,9 @@ impl GenesisCommand {
             genesis.accounts.push(read_account(text)?);
         }
         genesis.time_milliseconds = genesis_time(self.time, now_milliseconds())?;
+        if self.members.is_empty() {
+            file.policy = self.policy.policy(genesis.parameters.protocol_version, Admission::Approval);
+        }
 
         let genesis_hash = write_genesis(&file, &self.out)?;
         for warning in admission_warning(&file).into_iter().chain(trust_warning(&file.genesis.parameters)) {
@@ -156,7 +169,7 @@ impl GenesisCommand {
         self.output.print(&made, |made| format!("{}  {}", made.genesis_hash, made.file.display()))
     }
 
-    /// A genesis with the settings of the command line, and without validators, accounts or a time.
+    /// A genesis with the periods of the command line, and without validators, accounts, a policy or a time.
     fn empty_genesis(&self) -> GenesisFile {
         let genesis = Genesis {
             version: 1,
@@ -166,7 +179,7 @@ impl GenesisCommand {
             accounts: Vec::new(),
             parameters: self.periods.parameters(Protocol::LATEST.version().0),
         };
-        GenesisFile { genesis, policy: self.policy.into() }
+        GenesisFile { genesis, policy: Policy::default() }
     }
 }
 
@@ -298,6 +311,16 @@ fn read_account(text: &str) -> Result<GenesisAccount, CliError> {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+
+    #[test]
+    fn a_new_chain_has_a_fee_of_1_unless_its_version_or_an_option_says_otherwise() {
+        let unset = PolicyOptions::default();
+        assert_eq!(unset.policy(4, Admission::Approval), Policy { admission: Admission::Approval, minimum_fee: 1 });
+        assert_eq!(unset.policy(3, Admission::Approval), Policy::default());
+
+        let free = PolicyOptions { admission: Some(Admission::Stake), minimum_fee: Some(0) };
+        assert_eq!(free.policy(4, Admission::Approval), Policy::default());
+    }
 
     #[test]
     fn a_genesis_time_in_the_wrong_unit_is_rejected() {

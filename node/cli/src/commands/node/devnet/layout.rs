@@ -21,6 +21,7 @@ use bizra_node::identity::{CertificateAuthority, SignerDirectory};
 use bizra_node::util::clock::now_milliseconds;
 use bizra_node::util::folder;
 use bizra_proto::ceremony::{Genesis, GenesisAccount, GenesisFile, GenesisValidator, KeyReport};
+use bizra_proto::policy::Admission;
 use bizra_simplex::types::Digest;
 
 use super::Devnet;
@@ -35,7 +36,7 @@ pub(super) const ACCOUNT_FILE: &str = "account.key";
 /// Key file of a second funded account, and a token, for the payment service.
 const SERVICE_KEY_FILE: &str = "service.key";
 const SERVICE_TOKEN_FILE: &str = "service.token";
-const ACCOUNT_BALANCE: u64 = 1_000_000_000_000;
+const ACCOUNT_BALANCE: u64 = 1_000_000_000_000_000;
 const PORTS_PER_NODE: u16 = 10;
 
 /// A prepared devnet.
@@ -90,7 +91,8 @@ impl Layout {
         let genesis_file = dir.join(GENESIS_FILE);
         if Self::is_new(&dir) {
             let genesis = new_genesis(options, &dir, &names, voting, accounts)?;
-            write_genesis(&GenesisFile { genesis, policy: options.policy.into() }, &genesis_file)?;
+            let policy = options.policy.policy(options.protocol_version, Admission::Stake);
+            write_genesis(&GenesisFile { genesis, policy }, &genesis_file)?;
         }
         let genesis = LoadedGenesis::load(&genesis_file).map_err(CliError::failed)?;
         check_same_network(&genesis, options.chain_id(), voting, &dir)?;

@@ -7,7 +7,7 @@ use bizra_client::{Client, retry};
 use bizra_node::api::ADDRESSES_MAX;
 use bizra_proto::v1::accounts_client::AccountsClient;
 use bizra_proto::v1::{AccountState, GetAccountsRequest, GetChainResponse};
-use bizra_transaction::Transfer;
+use bizra_transaction::AnyAction;
 use bytes::Bytes;
 use ed25519_zebra::SigningKey;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -15,6 +15,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::accounts::report;
+use super::signing::Target;
 use super::stream::{self as submission, Scheduled};
 use crate::output::progress;
 use crate::signing::owner_key;
@@ -87,7 +88,7 @@ async fn fund(
     underfunded: &[(&SigningKey, &AccountState)],
     needed: u64,
 ) -> Result<(), CliError> {
-    let id = Client::chain_id(chain)?;
+    let target = Target::of(chain)?;
     let expiry_height = chain.finalized_height.saturating_add(EXPIRY_BLOCKS);
     let mut nonce = client.account(owner_key::address(sponsor)).await?.nonce;
     for group in underfunded.chunks(TRANSFERS_AT_ONCE) {
@@ -95,8 +96,8 @@ async fn fund(
         for (key, account) in group {
             let amount = needed.saturating_sub(account.balance);
             let recipient = owner_key::address(key);
-            let transfer = Transfer { chain: id, nonce, fee: 0, expiry_height, recipient, amount, memo: &[] };
-            transfers.push(transfer.sign(sponsor).map_err(CliError::failed)?);
+            let transfer = AnyAction::Transfer { recipient, amount, memo: &[] };
+            transfers.push(target.sign(sponsor, &transfer, nonce, expiry_height)?);
             nonce += 1;
         }
         apply_all(client, transfers).await?;

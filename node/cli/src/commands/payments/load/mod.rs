@@ -6,12 +6,12 @@
 mod accounts;
 mod answers;
 mod asset;
-mod costs;
 mod funding;
 mod parallel;
 mod parties;
 mod plan;
 mod report;
+mod signing;
 mod spool;
 mod stream;
 
@@ -35,6 +35,7 @@ pub use parties::Pattern;
 use plan::{End, Plan, PlanOptions, Section};
 use report::Report;
 pub use report::{Latency, Minute, Summary};
+use signing::Target;
 use spool::Spool;
 use stream::Scheduled;
 
@@ -85,7 +86,7 @@ pub struct RunArgs {
     /// Issue an asset, and make this many payments in it with each transaction, from 1 to 16. Needs protocol version 5.
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=16))]
     pub asset_payments: Option<u8>,
-    /// Size of each transfer's memo, at most 512. The default gives transfers of 256 bytes.
+    /// Size of each transfer's memo, at most 512. The default gives transfers of 278 bytes.
     #[arg(
         long,
         value_name = "BYTES",
@@ -107,7 +108,7 @@ pub struct RunArgs {
         value_parser = clap::value_parser!(u64).range(1..=plan::FIRST_SECONDS_MAX)
     )]
     pub sign_ahead: u64,
-    /// Sign the whole run in advance, into a temporary file in this directory. A transfer takes 272 bytes.
+    /// Sign the whole run in advance, into a temporary file in this directory. A transfer takes 294 bytes.
     #[arg(long, value_name = "DIR", conflicts_with = "sign_ahead")]
     pub sign_into: Option<PathBuf>,
     /// Seconds to wait for receipts after the last submission.
@@ -170,21 +171,22 @@ impl RunArgs {
         };
 
         let chain = first.chain().await?;
+        let target = Target::of(&chain)?;
         let keys = accounts::derive(&self.keys_seed, &parties.numbers);
-        let needed = self.pattern.balance_needed(self.transactions(), self.accounts.get().into());
+        let transfers = self.pattern.transfers_max(self.transactions(), self.accounts.get().into());
+        let needed = transfers.saturating_mul(signing::AMOUNT.saturating_add(target.fee()));
         let mut nonces = funding::prepare(&first, &chain, &keys, needed, self.sponsor_key.as_deref()).await?;
         let mut asset = None;
         if let Some(payments) = self.asset_payments {
-            let needed = needed.saturating_add(asset::issuer_cost(self.accounts.get().into()));
+            let needed = needed.saturating_add(asset::issuer_cost(target, self.accounts.get().into()));
             funding::prepare(&first, &chain, &keys[..1], needed, self.sponsor_key.as_deref()).await?;
-            asset = Some(asset::issue(&first, &chain, &keys, &mut nonces[0], payments).await?);
+            asset = Some(asset::issue(&first, target, &keys, &mut nonces[0], payments).await?);
         }
 
         progress(format_args!("signing {} transactions", self.transactions()));
         let streams = NonZeroUsize::new(clients.len()).unwrap_or(NonZeroUsize::MIN);
         let end = self.count.map_or(End::Seconds(self.duration.get().into()), |count| End::Count(count.get().into()));
-        let options =
-            PlanOptions { chain: Client::chain_id(&chain)?, memo_bytes: self.memo_bytes, parties, end, rate, streams };
+        let options = PlanOptions { target, memo_bytes: self.memo_bytes, parties, end, rate, streams };
         let mut plan = Plan::new(options, keys, nonces);
         plan.asset = asset;
         let spool = self.sign_into.as_deref().map(|directory| {
@@ -207,7 +209,7 @@ impl RunArgs {
             .unzip();
 
         let offered = supply(&first, source, section, senders).await?;
-        let mut report = Report::new(self, offered);
+        let mut report = Report::new(self, target, offered);
         for run in runs {
             report.add(run.await.map_err(CliError::failed)?, start);
         }

@@ -2,8 +2,6 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 
-use super::costs::COST;
-
 /// Which accounts pay each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Pattern {
@@ -14,15 +12,14 @@ pub enum Pattern {
 }
 
 impl Pattern {
-    /// The balance that each account needs for a run.
-    pub(super) fn balance_needed(self, transfers: u64, accounts: u64) -> u64 {
+    /// The most transfers that one account sends in a run.
+    pub(super) fn transfers_max(self, transfers: u64, accounts: u64) -> u64 {
         let mean = transfers.div_ceil(accounts);
-        let most = match self {
+        match self {
             Self::Ring => mean,
             // By Chernoff's bound, an account exceeds this with a probability below 10^-27.
             Self::Random => mean.saturating_mul(2).saturating_add(64),
-        };
-        most.saturating_mul(COST)
+        }
     }
 }
 
@@ -81,11 +78,8 @@ mod tests {
         for transfer in 0..10_000 {
             counts[parties.position(transfer, 0)][parties.position(transfer, 1)] += 1;
         }
-        let balance = Pattern::Random.balance_needed(10_000, 10);
-        assert!(
-            counts.iter().all(|sent| !sent.contains(&0) && sent.iter().sum::<u64>() * COST <= balance),
-            "{counts:?}"
-        );
+        let most = Pattern::Random.transfers_max(10_000, 10);
+        assert!(counts.iter().all(|sent| !sent.contains(&0) && sent.iter().sum::<u64>() <= most), "{counts:?}");
     }
 
     #[test]

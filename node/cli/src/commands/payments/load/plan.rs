@@ -6,24 +6,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use bizra_transaction::{ChainId, Instruction, Terms, Transfer};
+use bizra_transaction::{AnyAction, Instruction};
 use ed25519_zebra::SigningKey;
 
-use super::asset::{self, AssetLoad};
-use super::costs::{AMOUNT, FEE};
+use super::asset::AssetLoad;
 use super::parallel;
 use super::parties::Parties;
+use super::signing::{AMOUNT, Target};
 use super::stream::Scheduled;
 use crate::signing::owner_key;
 
 /// The text of every memo, which is cut or padded to the requested size.
 const MEMO: &str = "Load test";
 
-/// Size of a transfer without a memo.
-pub(super) const TRANSFER_BYTES: u32 = 196;
-
-/// Pads a transfer to 256 bytes, the size used in benchmarks of other systems.
-pub(super) const DEFAULT_MEMO_BYTES: u16 = 60;
+/// No padding: a transfer already exceeds 256 bytes, the size used in benchmarks of other systems.
+pub(super) const DEFAULT_MEMO_BYTES: u16 = MEMO.len() as u16;
 
 /// Blocks until a transfer expires. At 40 blocks per second, this outlasts a section and its drain time.
 pub(super) const EXPIRY_BLOCKS: u64 = 90_000;
@@ -39,7 +36,7 @@ pub(super) const FIRST_SECONDS_MAX: u64 = 600;
 pub(super) struct Plan {
     /// The asset to pay in instead of the coin.
     pub(super) asset: Option<AssetLoad>,
-    chain: ChainId,
+    target: Target,
     memo: Vec<u8>,
     parties: Parties,
     keys: Arc<Vec<SigningKey>>,
@@ -77,7 +74,7 @@ struct Slot {
 
 /// The settings of a [`Plan`].
 pub(super) struct PlanOptions {
-    pub(super) chain: ChainId,
+    pub(super) target: Target,
     pub(super) memo_bytes: u16,
     pub(super) parties: Parties,
     pub(super) end: End,
@@ -89,10 +86,10 @@ pub(super) struct PlanOptions {
 impl Plan {
     /// Creates a plan with the keys and nonces of the parties.
     pub(super) fn new(options: PlanOptions, keys: Vec<SigningKey>, nonces: Vec<u64>) -> Self {
-        let PlanOptions { chain, memo_bytes, parties, end, rate, streams } = options;
+        let PlanOptions { target, memo_bytes, parties, end, rate, streams } = options;
         Self {
             asset: None,
-            chain,
+            target,
             memo: MEMO.bytes().chain(std::iter::repeat(b' ')).take(memo_bytes.into()).collect(),
             parties,
             keys: Arc::new(keys),
@@ -169,19 +166,16 @@ impl Plan {
     fn sign_slot(&self, slot: &Slot, expiry_height: u64) -> Option<Scheduled> {
         let key = self.keys.get(slot.account)?;
         let recipient = |party| owner_key::address(&self.keys[self.parties.position(slot.number, party)]);
-        let chain = self.chain;
-        let nonce = slot.nonce;
         let memo = &self.memo;
 
-        let bytes = if let Some(AssetLoad { genesis_hash, asset, payments }) = self.asset {
-            let payments =
-                (1..=payments).map(|party| Instruction::Pay { asset, recipient: recipient(party), amount: AMOUNT });
-            asset::sign(genesis_hash, &Terms { chain, nonce, fee: FEE, expiry_height }, payments, memo, key).ok()?
+        let action = if let Some(AssetLoad { asset, payments }) = self.asset {
+            let sender = owner_key::address(key);
+            let pay = |party| Instruction::Pay { asset, recipient: recipient(party), amount: AMOUNT }.by(sender);
+            AnyAction::Atomic { actions: (1..=payments).map(pay).collect(), memo }
         } else {
-            let transfer =
-                Transfer { chain, nonce, fee: FEE, expiry_height, recipient: recipient(1), amount: AMOUNT, memo };
-            transfer.sign(key).ok()?
+            AnyAction::Transfer { recipient: recipient(1), amount: AMOUNT, memo }
         };
+        let bytes = self.target.sign(key, &action, slot.nonce, expiry_height).ok()?;
         Some(Scheduled { due: slot.due, bytes })
     }
 }
@@ -190,16 +184,16 @@ impl Plan {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::super::{Pattern, accounts};
-    use bizra_transaction::Transaction;
+    use bizra_transaction::AnyTransaction;
 
     use super::*;
 
     #[test]
-    fn transfers_have_256_bytes_and_each_account_keeps_its_stream_and_nonces() {
-        let (chain, keys) = (ChainId::new("demo-1").unwrap(), accounts::derive("test", &[0, 1, 2]));
+    fn transfers_name_the_genesis_and_each_account_keeps_its_stream_and_nonces() {
+        let keys = accounts::derive("test", &[0, 1, 2]);
         let rate = Arc::new(AtomicU32::new(60));
         let options = PlanOptions {
-            chain,
+            target: Target::at(5),
             memo_bytes: DEFAULT_MEMO_BYTES,
             parties: Parties::all(Pattern::Ring, 3),
             end: End::Count(607),
@@ -214,8 +208,10 @@ mod tests {
         assert!(plan.sign(10, 0).is_none());
         let read = |stream: &[Scheduled]| -> Vec<_> {
             let nonce = |scheduled: &Scheduled| {
-                assert_eq!(scheduled.bytes.len(), 256);
-                Transaction::decode(&scheduled.bytes).unwrap().terms.nonce
+                assert_eq!(scheduled.bytes.len() as u32, Target::at(5).transaction_bytes(1) + 9);
+                let transaction = AnyTransaction::decode_any(&scheduled.bytes).unwrap();
+                assert_eq!(transaction.envelope.unwrap().genesis_hash.0, [7; 32]);
+                transaction.terms.nonce
             };
             stream.iter().map(|scheduled| (scheduled.due.as_millis(), nonce(scheduled))).collect()
         };
@@ -225,10 +221,10 @@ mod tests {
 
     #[test]
     fn a_timed_plan_ends_on_time_when_the_rate_changes() {
-        let (chain, keys) = (ChainId::new("demo-1").unwrap(), accounts::derive("test", &[0]));
+        let keys = accounts::derive("test", &[0]);
         let rate = Arc::new(AtomicU32::new(2));
         let options = PlanOptions {
-            chain,
+            target: Target::at(5),
             memo_bytes: DEFAULT_MEMO_BYTES,
             parties: Parties::all(Pattern::Ring, 1),
             end: End::Seconds(25),

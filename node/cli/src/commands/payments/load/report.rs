@@ -8,6 +8,7 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use super::RunArgs;
+use super::signing::Target;
 use super::stream::{self, Outcome};
 use crate::output::terminal;
 
@@ -91,14 +92,12 @@ impl Latency {
 }
 
 impl Report {
-    pub(super) fn new(arguments: &RunArgs, offered: u64) -> Self {
+    pub(super) fn new(arguments: &RunArgs, target: Target, offered: u64) -> Self {
         let summary = Summary {
             targets: arguments.targets.len(),
             rate: arguments.rate.get(),
             accounts: arguments.accounts.get(),
-            transaction_bytes: arguments
-                .asset_payments
-                .map_or(super::plan::TRANSFER_BYTES, super::asset::transaction_bytes)
+            transaction_bytes: target.transaction_bytes(arguments.asset_payments.unwrap_or(1))
                 + u32::from(arguments.memo_bytes),
             offered,
             ..Summary::default()

@@ -82,17 +82,16 @@ mod tests {
     use std::num::NonZeroUsize;
     use std::sync::Arc;
 
-    use bizra_transaction::ChainId;
-
     use super::super::accounts;
     use super::super::parties::{Parties, Pattern};
     use super::super::plan::{End, PlanOptions};
+    use super::super::signing::Target;
     use super::*;
 
     /// Reads three sections at the chain's `heights`, and compares them with sections signed at `signed_at`.
     fn assert_sections(heights: [u64; 3], signed_at: [u64; 3]) {
         let options = PlanOptions {
-            chain: ChainId::new("demo-1").unwrap(),
+            target: Target::at(5),
             memo_bytes: 3,
             parties: Parties::all(Pattern::Ring, 3),
             end: End::Seconds(25),

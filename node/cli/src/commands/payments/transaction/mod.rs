@@ -12,9 +12,11 @@ pub mod transfer;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bizra_client::{SignerError, SigningContext};
+use bizra_client::{SignerError, SigningContext, SigningRules};
 use bizra_node::configuration::LoadedGenesis;
-use bizra_transaction::{ChainId, Terms};
+use bizra_proto::policy::DEFAULT_MINIMUM_FEE;
+use bizra_simplex::{Protocol, Version};
+use bizra_transaction::{ChainId, Terms, UnsignedTransaction};
 use clap::{Args, Subcommand};
 
 use crate::arguments::{WAIT_SECONDS, transaction_id};
@@ -82,21 +84,21 @@ pub struct SignArgs {
     /// The transfer.
     #[command(flatten)]
     pub transfer: TransferArgs,
-    /// Chain ID, as returned in `chainId` by `/v1/chain`.
-    #[arg(long, value_name = "NAME", required_unless_present_any = ["file", "genesis"])]
+    /// Chain ID, in place of --genesis. Every chain with this ID accepts the transaction.
+    #[arg(long, value_name = "NAME", hide = true)]
     pub chain_id: Option<String>,
-    /// Genesis file of the chain, in place of --chain-id. Needed for assets, actions and accounts with changed keys.
-    #[arg(long, value_name = "FILE", conflicts_with = "chain_id")]
+    /// Genesis file of the chain. From protocol version 5, no other chain accepts the transaction.
+    #[arg(long, value_name = "FILE", conflicts_with = "chain_id", required_unless_present_any = ["file", "chain_id"])]
     pub genesis: Option<PathBuf>,
     /// Nonce of the transaction. Use `nextNonce` of the sender's account.
     #[arg(long, required_unless_present = "file")]
     pub nonce: Option<u64>,
-    /// Last height at which the transaction may be executed. A payment of the coin that only the original key signs
-    /// allows at most 100,000 above the current height.
+    /// Last height at which the transaction may be executed. If the genesis is older than protocol version 5, a plain
+    /// payment allows at most 100,000 above the current height.
     #[arg(long, value_name = "HEIGHT", required_unless_present = "file")]
     pub expiry_height: Option<u64>,
-    /// Fee, in base units.
-    #[arg(long, default_value_t = 0)]
+    /// The highest fee to pay, in base units. Before protocol version 8, all of it is paid.
+    #[arg(long, default_value_t = DEFAULT_MINIMUM_FEE)]
     pub fee: u64,
     /// The sender and its keys.
     #[command(flatten)]
@@ -177,23 +179,41 @@ impl SignArgs {
             return print_signature(&self.file.unwrap_or_default(), &self.signing.key, &self.review, self.output).await;
         };
 
-        let (name, genesis_hash) =
-            match self.genesis.as_deref().map(LoadedGenesis::load).transpose().map_err(CliError::failed)? {
-                Some(loaded) => (loaded.genesis.chain_id, Some(loaded.hash)),
-                None => (self.chain_id.unwrap_or_default(), None),
-            };
-        let chain = ChainId::new(&name).ok_or_else(|| CliError::Failed(format!("{name:?} is not a valid chain ID")))?;
-        let context = SigningContext { terms: Terms { chain, nonce, fee: self.fee, expiry_height }, genesis_hash };
+        let genesis = self.genesis.as_deref().map(LoadedGenesis::load).transpose().map_err(CliError::failed)?;
+        let name =
+            genesis.as_ref().map_or(self.chain_id.as_deref().unwrap_or_default(), |loaded| &loaded.genesis.chain_id);
+        let chain = ChainId::new(name).ok_or_else(|| CliError::Failed(format!("{name:?} is not a valid chain ID")))?;
+        let terms = Terms { chain, nonce, fee: self.fee, expiry_height };
 
         let keys = self.signing.open(None)?;
         let units = self.transfer.units(self.review.node.node.as_deref()).await?;
         let Content { action, entered } = self.transfer.content(keys.sender, units)?;
-        let unsigned = context.prepare(keys.sender, &keys.signers(), &action).map_err(|error| match error {
+        let prepare =
+            |genesis_hash| SigningContext { terms, genesis_hash }.prepare(keys.sender, &keys.signers(), &action);
+        let unsigned = match (&genesis, prepare(None)) {
+            (Some(loaded), Ok(format_1)) if !self.has_format_2(loaded, &format_1).await? => Ok(format_1),
+            (Some(loaded), _) => prepare(Some(loaded.hash)),
+            (None, format_1) => format_1,
+        };
+        let unsigned = unsigned.map_err(|error| match error {
             SignerError::NoGenesisHash => CliError::Failed(format!("{error}; use --genesis instead of --chain-id")),
             _ => CliError::failed(error),
         })?;
+
         self.review.confirm(&unsigned, &entered).await?;
         print_signed(&keys.sign(&unsigned)?, self.output)
+    }
+
+    /// True if the chain is known to accept format 2. Only a node can tell whether an older chain has upgraded.
+    async fn has_format_2(&self, loaded: &LoadedGenesis, unsigned: &UnsignedTransaction) -> Result<bool, CliError> {
+        let first = Protocol::known(Version(loaded.genesis.parameters.protocol_version));
+        if first.is_none_or(|protocol| protocol.rules().has_format_2) {
+            return Ok(true);
+        }
+
+        let transaction = unsigned.decode().map_err(CliError::failed)?;
+        let Some(client) = self.review.node.connect_for(&transaction).await? else { return Ok(false) };
+        Ok(SigningRules::of(&client.chain().await?).has_format_2())
     }
 }
 

@@ -9,7 +9,7 @@ use bizra_test_support::manual::code_block;
 use bizra_test_support::{KillOnDrop, free_port, http, named, repository, wait};
 use serde_json::{Map, Value};
 
-use super::{RECIPIENT, Setup};
+use super::{RECIPIENT, Setup, success};
 use crate::common::process::{Process, command};
 
 /// Runs a command that must succeed, and returns its output.
@@ -116,4 +116,13 @@ async fn the_api_conforms_to_its_description() {
 
     println!("{}", output_of(fuzzer.arg(format!("{}/v1/openapi.json", setup.url()))));
     assert!(setup.received() > 0, "no generated payment was applied");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_payment_names_the_genesis() {
+    let setup = Setup::serving(&[]);
+    success(&setup.pay("first", 5).await);
+
+    let expected = ("Transfer".to_owned(), Some(setup.devnet.genesis().hash));
+    assert_eq!(crate::processes::signing_rules::executed(&setup.devnet), [expected]);
 }

@@ -36,7 +36,7 @@ fn start_at(protocol: Protocol, adjust: fn(&mut Member), owner_actions: &[OwnerA
         OTHERS.map(|seed| founder(&owner(seed), &format!("other-{seed}"), 1_000_000)).collect();
     adjust(&mut others[0]);
     let (funds, network) = ([(owner(OWNER_SEED).address(), BALANCE)], network("demo-1"));
-    let chain = hashed_chain(TestChain::new(others, &funds, parameters, network.spec.policy()), network);
+    let chain = hashed_chain(TestChain::new(others, &funds, parameters, network.spec.genesis_policy()), network);
     State {
         earlier: Arc::clone(&chain),
         chain,
@@ -144,7 +144,7 @@ fn a_rejection_is_rolled_back_despite_operator_crashes() {
 fn voting(owner_actions: &[OwnerAction]) -> State {
     let mut state = joined(&[], owner_actions);
     let Chain { ledger, mut network, .. } = state.chain.value.clone();
-    "9".clone_into(&mut network.spec.minimum_fee);
+    network.spec.minimum_fee = Some("9".to_owned());
     state.chain = hashed_chain(ledger, network);
     state.earlier = Arc::clone(&state.chain);
     state

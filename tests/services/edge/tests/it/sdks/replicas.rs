@@ -36,7 +36,8 @@ const FAULTS: [(&str, Fault); 10] = [
 fn run(sdks: [Sdk; WORKERS], change_schema: &str) -> Verdict {
     let started = Instant::now();
     let report = |step: &str| println!("{:3} s: {step}", started.elapsed().as_secs());
-    let mut service = Service::start(sdks, (0..LOW_FUNDS_ID + GROUP + GROUP / 2).map(amount).sum());
+    let cost = |id| amount(id) + bizra_proto::policy::DEFAULT_MINIMUM_FEE;
+    let mut service = Service::start(sdks, (0..LOW_FUNDS_ID + GROUP + GROUP / 2).map(cost).sum());
     service.request();
     service.settle()?;
     service.execute(change_schema);

@@ -42,7 +42,7 @@ impl Bank {
         let actions: Vec<_> = instructions.into_iter().map(|instruction| instruction.by(issuer)).collect();
         let mut ids = Vec::new();
         for (nonce, actions) in (account.unwrap().into_inner().nonce..).zip(actions.chunks(10)) {
-            let terms = Terms { chain: ChainId::new(&chain.chain_id).unwrap(), nonce, fee: 0, expiry_height: u64::MAX };
+            let terms = Terms { chain: ChainId::new(&chain.chain_id).unwrap(), nonce, fee: 1, expiry_height: u64::MAX };
             let action = AnyAction::Atomic { actions: actions.to_vec(), memo: memo.as_bytes() };
             let unsigned = UnsignedTransaction::format_2(issuer, &terms, &envelope, &action).unwrap();
             let signed = unsigned.sign_all(&[&SigningKey::from([ISSUER; 32])]).unwrap();
