@@ -230,7 +230,7 @@ impl<'a> AnyTransaction<'a> {
     /// Like [`Self::decode_for`], with an error that names the broken rule and the action.
     pub fn decode_detailed(bytes: &'a [u8], protocol: Protocol) -> Result<Self, InvalidTransaction> {
         let is_format_2 = bytes.first() == Some(&format2::VERSION)
-            && (protocol.rules().has_format_2 || planted(Bug::Format2BeforeEpoch));
+            && (protocol.rules().has_format_2() || planted(Bug::Format2BeforeEpoch));
         let bytes_max = if is_format_2 { FORMAT_2_MAX_BYTES } else { TRANSACTION_MAX_BYTES };
         if bytes.len() > bytes_max {
             return Err(DecodeError::TooLarge(bytes.len()).into());
@@ -277,7 +277,12 @@ impl<'a> AnyTransaction<'a> {
 impl<'a, A: Debit> Transaction<'a, A> {
     /// Returns the amount debited immediately from the sender's balance, in base units; `None` on overflow.
     pub fn cost(&self) -> Option<u64> {
-        self.terms.fee.checked_add(self.action.debit())
+        self.cost_with(self.terms.fee)
+    }
+
+    /// Like [`Self::cost`], if the transaction pays this fee instead of the one that it has signed.
+    pub fn cost_with(&self, fee: u64) -> Option<u64> {
+        fee.checked_add(self.action.debit())
     }
 
     /// The message the signature is over, in two parts.

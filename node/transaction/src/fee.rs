@@ -2,6 +2,14 @@
 
 use super::action::AnyAction;
 
+/// The allowance that an owner needs for the exemption (D8).
+const EXEMPTION_ALLOWANCE_MIN: i64 = 16_384;
+
+/// True if an owner has enough of its allowance left to be exempt. Older nodes report none, and need none.
+pub fn allowance_covers_exemption(allowance: Option<i64>) -> bool {
+    allowance.is_none_or(|allowance| allowance >= EXEMPTION_ALLOWANCE_MIN)
+}
+
 /// The relation of an account to the validator set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OwnerStatus {

@@ -130,7 +130,8 @@ mod tests {
         for protocol in Protocol::ALL {
             let chain = v1::GetChainResponse { protocol_version: Some(protocol.version().0), ..Default::default() };
             let rules = SigningRules::of(&chain);
-            assert_eq!(rules.has_format_2(), protocol.rules().has_format_2, "{protocol:?}");
+            assert_eq!(rules.has_format_2(), protocol.rules().has_format_2(), "{protocol:?}");
+            assert_eq!(rules.caps_fees(), protocol.rules().caps_fees(), "{protocol:?}");
         }
     }
 

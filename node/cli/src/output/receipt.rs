@@ -5,7 +5,7 @@ use std::time::Duration;
 use bizra_client::{Client, action_to_json, v1};
 use bizra_node::description::{Cost, Description, KnownAssets, escape, fields, title};
 use bizra_node::state::Failure;
-use bizra_transaction::{AnyAction, AnyTransaction, Instruction, PartyAction, TransactionId};
+use bizra_transaction::{AnyAction, AnyTransaction, FeeClass, Instruction, PartyAction, SigningRules, TransactionId};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -158,11 +158,23 @@ async fn summary(
     client: &Client,
 ) -> String {
     let mut summary = Summary::of_outcome(&Description::of(transaction, assets), receipt.failure.as_deref());
-    match tokio::time::timeout(COST_TIMEOUT, paid(client, receipt)).await {
-        Ok(Some(paid)) => summary.add("total cost", Cost::applied(transaction.terms.fee, paid).sentence()),
+    match tokio::time::timeout(COST_TIMEOUT, cost(client, receipt, transaction)).await {
+        Ok(Some(cost)) => summary.add("total cost", cost.sentence()),
         Ok(None) | Err(_) => summary.add("total cost", "unknown, because the node did not send the block's events"),
     }
     summary.to_string()
+}
+
+/// Events state only the total. If the signed fee is a cap, the chain's minimum says which part of that is the fee.
+async fn cost(client: &Client, receipt: &bizra_client::Receipt, transaction: &AnyTransaction<'_>) -> Option<Cost> {
+    let total = paid(client, receipt).await?;
+    let can_create_entries = receipt.failure.is_none() && FeeClass::of(&transaction.action) == FeeClass::Payment;
+    if !can_create_entries {
+        return Some(Cost { fee: total, entry_charge: 0 });
+    }
+
+    let rules = SigningRules::of(&client.chain().await.ok()?);
+    Some(Cost::applied(rules.reserved_fee(transaction.terms.fee), total))
 }
 
 /// Reads what the sender paid from the events, because a receipt does not state the entry charge.

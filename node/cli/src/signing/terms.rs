@@ -2,7 +2,7 @@
 
 use bizra_client::{Client, SigningContext, random_expiry};
 use bizra_proto::v1;
-use bizra_transaction::{Address, AnyAction, Debit as _, FeeClass, OwnerStatus};
+use bizra_transaction::{Address, AnyAction, Debit as _, FeeClass, OwnerStatus, allowance_covers_exemption};
 use clap::Args;
 
 use crate::termination::CliError;
@@ -62,6 +62,10 @@ impl TermsArgs {
 async fn is_exempt(client: &Client, sender: Address, action: &AnyAction<'_>, fee: u64) -> Result<bool, CliError> {
     let class = FeeClass::of(action);
     if !class.may_be_exempt() {
+        return Ok(false);
+    }
+
+    if !allowance_covers_exemption(client.validator(sender, None).await?.allowance) {
         return Ok(false);
     }
 

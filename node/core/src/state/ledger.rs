@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use bizra_chain::Batch;
 use bizra_ledger::{
-    BlockAccounts, BlockEnvironment, BlockOutcome, Executed, Moment, Ordered, RECEIPT_BLOCKS, RECENT_BLOCKS, Receipt,
-    Registry, Report, Skip, Skipped, Sums, ValidatorSetRecord,
+    Allowances, BlockAccounts, BlockEnvironment, BlockOutcome, Executed, Moment, Ordered, RECEIPT_BLOCKS,
+    RECENT_BLOCKS, Receipt, Registry, Report, Skip, Skipped, Sums, ValidatorSetRecord,
 };
 use bizra_proto::capacity::Capacity;
 use bizra_proto::ceremony::Genesis;
@@ -23,12 +23,13 @@ use bizra_transaction::{ChainId, TransactionId};
 use super::accounts::{self, Unwritten};
 use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, summary_key};
 use super::history::{Change, Value, encode_log, log_key};
+use super::legacy::failures;
 use super::metrics::LedgerMetrics;
 use super::record::{STATE_KEY, State, TransactionRecord, superseded_key, totals_key};
 use super::restart::LedgerRestart;
 use super::sealing::{BlockChanges, Sealer};
 use super::state_entries::StateEntries;
-use super::{failures, genesis, sealing};
+use super::{genesis, sealing};
 use crate::storage::{Database, Family, Slice, StorageError, Writes};
 
 /// The ledger could not be opened.
@@ -115,7 +116,7 @@ impl bizra_ledger::State for BlockState<'_> {
     }
 
     fn are_known(&mut self, ids: &[TransactionId], height: u64, rules: Rules) -> Result<Vec<bool>, StorageError> {
-        if !rules.charges_failures || self.old_failures {
+        if rules.legacy.failures_are_free || self.old_failures {
             self.receipts = self.database.get_many(Family::Transactions, ids.iter().map(|id| id.0.as_slice()))?;
         }
 
@@ -214,6 +215,16 @@ impl Ledger {
         self.registry.policy()
     }
 
+    /// The owners' allowances.
+    pub fn allowances(&self) -> &Allowances {
+        self.registry.allowances()
+    }
+
+    /// The validator set that the last cut-off, restart or genesis determined.
+    pub fn latest_validators(&self) -> Result<&Arc<ValidatorSetRecord>, StorageError> {
+        self.registry.latest()
+    }
+
     /// The capacity in force.
     pub fn capacity(&self) -> Capacity {
         self.registry.capacity()
@@ -273,7 +284,7 @@ impl Ledger {
 
         self.clear_committed()?;
         let restarted = self.begin_restarted(block)?;
-        let transactions = Ordered::of(batches.iter().map(|batch| &batch.payload[..]))?;
+        let transactions = Ordered::of(batches)?;
         let Execution { mut executed, sums, earlier_receipts } = self.run(block, &transactions)?;
         executed.effects.splice(0..0, restarted.map(|effect| (Moment::BeforeTransactions, effect)));
         for Report { owner, failure, .. } in &executed.reports {
@@ -472,7 +483,7 @@ fn with_bytes(
     batches: &[Batch],
 ) -> Vec<Skipped> {
     let skipped = skipped.into_iter().filter_map(|(place, id, reason)| {
-        let Ordered { batch, offset, trace, bytes } = *transactions.get(place)?;
+        let Ordered { batch, offset, trace, bytes, .. } = *transactions.get(place)?;
         let payload = &batches.get(usize::from(batch))?.payload;
         let start = offset as usize;
         let bytes = payload.slice(start..start + bytes.len());

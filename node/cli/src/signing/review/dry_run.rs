@@ -163,7 +163,8 @@ fn execute(draft: &Draft<'_>, state: &State, chain: &v1::GetChainResponse, polic
     };
 
     let verdict = apply(&step, 1, &mut accounts, &mut context).ok()?;
-    let failed_action = if let [Effect::ActionFailed { action }] = context.effects[..] { Some(action) } else { None };
+    let failed_action =
+        if let [.., Effect::ActionFailed { action }] = context.effects[..] { Some(action) } else { None };
     let entry_charge = context.effects.iter().find_map(entry_charge).unwrap_or(0);
     let cost = Cost { fee: paid.saturating_sub(entry_charge), entry_charge };
     let cost = if is_partial { Estimate::AtLeast(cost) } else { Estimate::Expected(cost) };

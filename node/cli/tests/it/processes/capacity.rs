@@ -20,7 +20,7 @@ fn load(devnet: &Devnet) -> Process {
 }
 
 /// Waits for a field of `/v1/chain`.
-fn wait_until(terminal: &Terminal, pointer: &str, wanted: &str) -> Value {
+pub(super) fn wait_until(terminal: &Terminal, pointer: &str, wanted: &str) -> Value {
     let _load = load(&terminal.devnet);
     wait(pointer, || {
         terminal.devnet.json(0, "/v1/chain").filter(|chain| chain.pointer(pointer) == Some(&json!(wanted)))

@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::admission::events;
 use super::assets::Terminal;
+use super::capacity::wait_until;
 use crate::common::devnet::Devnet;
 use crate::common::waiting::wait;
 
@@ -130,4 +131,39 @@ fn a_new_chain_has_a_minimum_fee_and_a_genesis_admits_by_approval() {
     assert_eq!(policy("new.json"), json!({"admission": "Approval", "minimumFee": 1}));
     terminal.ok(&format!("{genesis} --out old.json --protocol-version 3"));
     assert!(policy("old.json").is_null());
+}
+
+#[test]
+fn the_default_fee_covers_new_entries_and_a_vote_cannot_raise_what_a_signed_payment_costs() {
+    let terminal = Terminal::start(&["--epoch-blocks", "32"]);
+    let balance = |name: &str| terminal.json(&format!("account {name}"))["balance"].as_str().unwrap().to_owned();
+    terminal.ok("tx send --to @first --amount 1000");
+    terminal.ok("tx send --to @third --amount 10");
+    let sign = "tx sign --key first.key --to @second --amount 250 --genesis genesis.json --expiry-height 10000";
+    terminal.save("early", &terminal.ok(&format!("{sign} --nonce 0")));
+
+    terminal.ok("validator approve-policy --entry-price 100 --key v0/owner.key --wait 120");
+    wait_until(&terminal, "/capacity/entryPrice", "100");
+    terminal.fails("tx submit early", "EntryChargeUnpaid");
+    assert_eq!(balance("@first"), "999");
+
+    // Both the wallet and a command with its own nonce sign the cap. Only a new account is charged for.
+    let new = terminal.json("tx send --key first.key --to @second --amount 250 --wait 120");
+    assert_eq!(balance("@first"), "649");
+    let known = terminal.json("tx send --key first.key --to @second --amount 250 --nonce 2 --wait 120");
+    assert_eq!(balance("@first"), "398");
+    for paid in [new, known] {
+        let bytes = hex::decode(paid["transaction"].as_str().unwrap()).unwrap();
+        assert_eq!(AnyTransaction::decode_any(&bytes).unwrap().terms.fee, 100);
+    }
+
+    // The balance need not cover the cap.
+    let [_, warnings] = terminal.run("tx send --key third.key --to @second --amount 9 --wait 120", true);
+    assert_eq!((balance("@third").as_str(), warnings.as_str()), ("0", ""));
+
+    terminal.ok("asset create EUR --decimals 2");
+    terminal.ok("asset mint 1 --to @owner --amount 500");
+    terminal.ok("keys set @holder --threshold 1 --from @holder --key holder.key --sponsor owner.key");
+    terminal.save("rows.csv", "id,recipient,amount\n1,@second,1.00 EUR\n");
+    terminal.ok("payout rows.csv --asset 1 --batch only");
 }

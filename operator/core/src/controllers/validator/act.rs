@@ -105,9 +105,9 @@ pub(super) fn sign(
     operation: &saga::Operation,
     proof: Option<KeyProof>,
 ) -> Result<PendingTransaction, ReconcileError> {
-    let fee = view.fee(&owner.address().0, validator.spec.fee.parse().map_err(|error| build_error(&error))?);
-    // Only members vote. They are exempt from the minimum fee, and often have no balance.
-    let fee = if operation.step().is_ballot() { 0 } else { fee };
+    // Only members vote. They are normally exempt from the minimum fee, and may have no balance.
+    let offered = if operation.step().is_ballot() { Ok(0) } else { validator.spec.fee.parse::<u64>() };
+    let fee = view.fee(&owner.address().0, offered.map_err(|error| build_error(&error))?);
     let terms = terms(chain_id, view, view.nonce, fee)?;
     let action = action(operation, proof)?;
 

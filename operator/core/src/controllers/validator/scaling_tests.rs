@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
+use bizra_ledger::ALLOWANCE_MAX;
 use bizra_simplex::Protocol;
-use bizra_transaction::AnyTransaction;
+use bizra_transaction::{AnyTransaction, Ballot};
 use proptest::prelude::*;
 use serde_json::json;
 
@@ -112,6 +113,19 @@ fn with_the_default_fee_a_network_scales_and_replaces_a_stake_that_is_unbonding(
     world.send(4, &Operation::Release(PRICE));
     scale_up(&mut world);
     assert_complete(&world);
+}
+
+#[test]
+fn an_owner_pays_the_minimum_fee_exactly_when_its_allowance_no_longer_exempts_it() {
+    let mut world = World::endowed(network("demo-1"), Protocol::LATEST);
+    let vote = Operation::Vote(Ballot::UpdatePolicy(world.network.spec.genesis_policy()));
+    for _ in 0..200 {
+        let allowance = world.record(0).allowance.unwrap();
+        let fees = world.chain.fees();
+        world.send(0, &vote);
+        assert_eq!(world.chain.fees() - fees, u64::from(allowance < ALLOWANCE_MAX / 4), "{allowance}");
+    }
+    assert!(world.chain.fees() > 0, "the allowance was never used up");
 }
 
 #[test]

@@ -207,7 +207,7 @@ impl SignArgs {
     /// True if the chain is known to accept format 2. Only a node can tell whether an older chain has upgraded.
     async fn has_format_2(&self, loaded: &LoadedGenesis, unsigned: &UnsignedTransaction) -> Result<bool, CliError> {
         let first = Protocol::known(Version(loaded.genesis.parameters.protocol_version));
-        if first.is_none_or(|protocol| protocol.rules().has_format_2) {
+        if first.is_none_or(|protocol| protocol.rules().has_format_2()) {
             return Ok(true);
         }
 
