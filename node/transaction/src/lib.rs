@@ -17,6 +17,7 @@ mod instruction;
 mod invalid;
 mod keys;
 mod operation;
+mod signing_rules;
 mod unsigned;
 
 pub use action::{Action, AnyAction, Debit};
@@ -29,11 +30,12 @@ pub use codec::{
     AnyTransaction, DecodeError, MEMO_MAX_BYTES, TRANSACTION_MAX_BYTES, TRANSACTION_MIN_BYTES, Terms, Transaction,
     Transfer,
 };
-pub use fee::{FeeClass, OwnerStatus};
+pub use fee::{FeeClass, OwnerStatus, allowance_covers_exemption};
 pub use format2::{ACTIONS_MAX, Envelope, FORMAT_2_MAX_BYTES, PARTIES_MAX, SIGNERS_MAX, weight};
 pub use identifier::{Address, ChainId, OPAQUE_CHAIN, TraceId, TransactionId};
 pub use instruction::{Instruction, PartyAction};
 pub use invalid::InvalidTransaction;
 pub use keys::{KEYS_MAX, KeyList};
 pub use operation::{Equivocation, KeyProof, Operation, Verify, verify};
+pub use signing_rules::SigningRules;
 pub use unsigned::{UnsignedTransaction, WrongSignature};

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use bizra_proto::{capacity::Capacity, policy::Policy, v1};
 use bizra_simplex::types::Digest;
-use bizra_transaction::{Address, FeeClass, KeyList, OwnerStatus};
+use bizra_transaction::{Address, FeeClass, KeyList, OwnerStatus, SigningRules, allowance_covers_exemption};
 
 /// Reads the policy that a node reports; `None` if its admission mode is unknown. Earlier node versions report no
 /// policy. They must agree with newer nodes, which report the default on such a chain.
@@ -77,11 +77,22 @@ impl OwnerView {
     }
 
     /// The fee that the owner's next operation pays: the offered fee, but at least the minimum unless the owner is
-    /// exempt as a member or by approval.
+    /// exempt as a member or by approval, and has the allowance for that.
     pub fn fee(&self, owner: &[u8; 32], offered: u64) -> u64 {
         let status =
             OwnerStatus { is_member: self.member(owner).is_some(), is_approved: self.validator.power_limit > 0 };
-        if FeeClass::Governance.is_exempt(status) { offered } else { offered.max(self.policy.minimum_fee) }
+        let is_exempt = FeeClass::Governance.is_exempt(status) && allowance_covers_exemption(self.validator.allowance);
+        if is_exempt { offered } else { offered.max(self.policy.minimum_fee) }
+    }
+
+    /// How to sign for the most recently computed set. Nodes reject a new format for the few blocks until its epoch
+    /// begins, and the transaction is resubmitted.
+    pub fn signing_rules(&self) -> SigningRules {
+        SigningRules {
+            protocol_version: self.set.protocol_version,
+            minimum_fee: self.policy.minimum_fee,
+            entry_price: self.capacity.entry_price,
+        }
     }
 
     /// True if the owner's validator is in the active or the upcoming set.

@@ -21,11 +21,12 @@ fn coin_balance(terminal: &Terminal) -> u64 {
 
 #[test]
 fn the_total_cost_is_what_leaves_the_account() {
-    let terminal = Terminal::start(&[]);
+    let terminal = Terminal::start(&["--minimum-fee", "2"]);
     let before = coin_balance(&terminal);
     let cost = "total cost    10 coin units (fee 2, entry charge 8)";
+    let preview = format!("{cost}, estimated; at most 13 coin units");
     let sentence = "@owner creates the asset EUR with 2 decimals and no cap";
-    let screen = shows(&terminal, "asset create EUR --decimals 2 --fee 2", &[sentence, &format!("{cost}, estimated")]);
+    let screen = shows(&terminal, "asset create EUR --decimals 2 --fee 5", &[sentence, &preview]);
     assert_eq!((screen.matches(cost).count(), before - coin_balance(&terminal)), (2, 10), "{screen}");
 
     let created = terminal.json("asset create USD --decimals 2 --fee 2");
@@ -35,7 +36,7 @@ fn the_total_cost_is_what_leaves_the_account() {
 
     let failed = terminal.fails("asset burn 1 --amount 1 --fee 3", "InsufficientBalance");
     let [_, details] = terminal.run(&format!("tx get {}", &failed[..64]), false);
-    assert!(details.contains("none, because the transaction failed\ntotal cost    3 coin units\n"), "{details}");
+    assert!(details.contains("none, because the transaction failed\ntotal cost    2 coin units\n"), "{details}");
 }
 
 #[test]
