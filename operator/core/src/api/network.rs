@@ -286,7 +286,7 @@ pub enum Admission {
     /// Owners with more than two thirds of the power approve each validator's power.
     #[default]
     Approval,
-    /// Stake alone determines power. New members are on probation until they lead a block.
+    /// Stake alone determines power.
     Stake,
 }
 

@@ -211,7 +211,7 @@ reasons! {
     // Action: If this persists, check the owner's Secret.
     OwnerUnread,
     // The chain removed a new validator that led no block.
-    // Action: Repair its node. The operator [retries](../admission.md#admission-by-stake).
+    // Action: Repair its node. The operator [retries](../admission.md#probation).
     ProbationFailed,
     // The chain's protocol version supports neither approval nor a minimum fee.
     // Action: Set a newer `spec.image`.

@@ -35,7 +35,7 @@ const APPROVALS_MAX: usize = 16;
 ///
 /// Only a validator that is active exactly as specified is approved, so an owner cannot obtain more power by staking
 /// outside the operator. Deregistering deletes the limit, but votes cast before may still restore it, so a deleted
-/// Validator asks for zero.
+/// Validator asks for zero. No other does, because that would expel it even from a set of four (E4).
 fn wanted_limit(validator: &Validator, record: &GetValidatorResponse) -> Option<u64> {
     if validator.metadata.deletion_timestamp.is_some() {
         return (!record.registered).then_some(0);
@@ -43,7 +43,7 @@ fn wanted_limit(validator: &Validator, record: &GetValidatorResponse) -> Option<
     let is_as_specified = record.status == saga::ACTIVE
         && record.node_name == validator.spec.node_ref.name
         && validator.spec.stake.parse() == Ok(record.reserved_stake);
-    is_as_specified.then_some(record.power)
+    (is_as_specified && record.power > 0).then_some(record.power)
 }
 
 /// True if the latest set is newer than the owner's record, and shows that the wanted power has been approved since.

@@ -79,6 +79,17 @@ fn the_limit_follows_the_spec_and_not_the_stake_on_the_chain() {
 }
 
 #[test]
+fn the_operator_does_not_expel_one_of_four_validators_that_is_deleted() {
+    let mut world = World::new(api::Admission::Approval, 0);
+    world.settle();
+    world.delete(3);
+    world.run_eras(3);
+
+    assert_eq!((world.powers(), world.record(3).power_limit), (vec![1; 4], 1));
+    assert_eq!(world.ready(3).code, "Leaving");
+}
+
+#[test]
 fn an_owner_without_a_validator_resource_is_not_approved_and_votes_for_it_are_left_alone() {
     let mut world = World::new(api::Admission::Approval, 0);
     for operation in [Operation::Reserve(PRICE), Operation::Register(name(OUTSIDER)), Operation::Activate] {
@@ -205,8 +216,9 @@ fn the_minimum_fee_is_paid_exactly_where_the_owner_is_not_exempt() {
 
 #[test]
 fn a_validator_that_fails_probation_is_activated_again_after_a_growing_number_of_eras() {
-    for protocol in VERSIONS {
-        let mut world = World::at(protocol, api::Admission::Stake, 0);
+    let by_stake = VERSIONS.map(|protocol| (protocol, api::Admission::Stake));
+    for (protocol, admission) in by_stake.into_iter().chain([(Protocol::LATEST, api::Admission::Approval)]) {
+        let mut world = World::at(protocol, admission, 0);
         world.silent.push("demo-v4");
         world.create(4);
         let has_failed = |world: &mut World| {

@@ -2,9 +2,7 @@
 //!
 //! A member that leads no block uses up fault tolerance until the chain removes it, so the operator must not put it
 //! back at once. The failure may be temporary, such as a slow link, so it does try again. The delay counts
-//! eras, and outlasts the refill of the shared budget that pays for each attempt's early cut-offs (E9).
-
-use bizra_proto::policy::Admission;
+//! eras, and outlasts the refill of the budget that pays for each attempt's early cut-offs (E9).
 
 use crate::{
     api::{Code, SagaRecord, SagaStep},
@@ -20,7 +18,7 @@ const DOUBLINGS_MAX: usize = 4;
 
 /// Why the validator must not be activated yet. `history` holds its recent transactions.
 pub(super) fn backoff(view: &OwnerView, history: &[SagaRecord], era_blocks: u64) -> Option<Reason> {
-    if !view.validator.probation_failed || view.policy.admission != Admission::Stake {
+    if !view.validator.probation_failed {
         return None;
     }
 
