@@ -2,8 +2,8 @@
 
 use super::action::AnyAction;
 
-/// The allowance that an owner needs for the exemption (D8).
-const EXEMPTION_ALLOWANCE_MIN: i64 = 16_384;
+/// The allowance from which nodes admit an owner's exempt transaction (D8).
+pub const EXEMPTION_ALLOWANCE_MIN: i64 = 16_640;
 
 /// True if an owner has enough of its allowance left to be exempt. Older nodes report none, and need none.
 pub fn allowance_covers_exemption(allowance: Option<i64>) -> bool {

@@ -30,7 +30,7 @@ pub use codec::{
     AnyTransaction, DecodeError, MEMO_MAX_BYTES, TRANSACTION_MAX_BYTES, TRANSACTION_MIN_BYTES, Terms, Transaction,
     Transfer,
 };
-pub use fee::{FeeClass, OwnerStatus, allowance_covers_exemption};
+pub use fee::{EXEMPTION_ALLOWANCE_MIN, FeeClass, OwnerStatus, allowance_covers_exemption};
 pub use format2::{ACTIONS_MAX, Envelope, FORMAT_2_MAX_BYTES, PARTIES_MAX, SIGNERS_MAX, weight};
 pub use identifier::{Address, ChainId, OPAQUE_CHAIN, TraceId, TransactionId};
 pub use instruction::{Instruction, PartyAction};

@@ -187,10 +187,13 @@ pub(super) struct ValidatorBody {
     turns_missed: u64,
     /// The approved power limit under admission by approval. 0 if the owner is not approved.
     power_limit: String,
-    /// Whether the validator joined by stake and has not led a finalized block yet.
+    /// Whether the validator has joined the set and has not led a finalized block yet.
     on_probation: bool,
     /// Whether the validator was deactivated because it missed all its turns on probation.
     probation_failed: bool,
+    /// The number of skipped transactions that the validator may still order. Other validators refuse its batches while
+    /// this is negative.
+    allowance: i64,
     /// This owner's votes for power limits that have not taken effect yet.
     approvals: Vec<PowerLimitBody>,
     /// This owner's vote for a policy that has not taken effect yet.
@@ -227,7 +230,7 @@ pub(super) async fn validator(
     let (state, height) = api.validator(owner, height(query)?).await?;
 
     let unbonding = state.unbonding().into_iter();
-    let OwnerState { validator, stake, turns, standing, ballots, .. } = state;
+    let OwnerState { validator, stake, turns, standing, ballots, allowances, .. } = state;
     let approval =
         |(owner, limit): (Address, u64)| PowerLimitBody { owner: owner.to_string(), power_max: limit.to_string() };
     Ok(Json(ValidatorBody {
@@ -245,6 +248,7 @@ pub(super) async fn validator(
         power_limit: standing.power_limit.to_string(),
         on_probation: standing.probation == Probation::Serving,
         probation_failed: standing.probation == Probation::Failed,
+        allowance: allowances.of(owner),
         approvals: ballots.approvals.into_iter().map(approval).collect(),
         policy_vote: ballots.policy.map(|policy| v1::Policy::from(policy).into()),
         capacity_vote: ballots.capacity.map(|capacity| v1::Capacity::from(capacity).into()),

@@ -93,11 +93,6 @@ impl Rules {
         !self.legacy.charges_whole_fee
     }
 
-    /// True if a quorum's vote takes effect at the next checkpoint, and can expel a member from a set of four (E4, E9).
-    pub fn has_expulsions(self) -> bool {
-        !self.legacy.charges_any_change
-    }
-
     /// Returns the thresholds against which the changes at one boundary are measured. They must be unable to halt the
     /// chain (E3). `members` and `old_power` describe the outgoing set.
     ///

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use bizra_ledger::ALLOWANCE_MAX;
 use bizra_node::api::{CapacityBody, MemberBody, PolicyBody, PowerLimitBody};
 use bizra_node::configuration::LoadedGenesis;
 use bizra_node::identity::SignerDirectory;
@@ -176,6 +177,8 @@ struct ShownValidator {
     power_limit: String,
     on_probation: bool,
     probation_failed: bool,
+    /// Older nodes report none.
+    allowance: Option<i64>,
     approvals: Vec<PowerLimitBody>,
     policy_vote: Option<PolicyBody>,
     capacity_vote: Option<CapacityBody>,
@@ -216,10 +219,12 @@ impl ShownValidator {
         let capacity = |CapacityBody { entry_price, entries_max, asset_creators }: &CapacityBody| {
             format!("\nvotes for entry price {entry_price}, {entries_max} entries, asset creators {asset_creators}")
         };
+        let used_allowance = self.allowance.filter(|allowance| *allowance < ALLOWANCE_MAX);
         let standing = [
             (self.power_limit != "0").then(|| format!("\napproved for power {}", self.power_limit)),
             self.on_probation.then(|| "\non probation until it leads a finalized block".to_owned()),
             self.probation_failed.then(|| "\nfailed its probation; start its node, then activate it again".to_owned()),
+            used_allowance.map(|allowance| format!("\nallowance {allowance} of {ALLOWANCE_MAX} skipped transactions")),
             self.policy_vote.as_ref().map(policy),
             self.capacity_vote.as_ref().map(capacity),
         ];
@@ -353,6 +358,7 @@ impl ShowArgs {
             power_limit: found.power_limit.to_string(),
             on_probation: found.on_probation,
             probation_failed: found.probation_failed,
+            allowance: found.allowance,
             approvals: found.approvals.into_iter().map(PowerLimitBody::from).collect(),
             policy_vote: found.policy_vote.map(PolicyBody::from),
             capacity_vote: found.capacity_vote.map(CapacityBody::from),

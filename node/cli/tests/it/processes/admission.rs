@@ -10,7 +10,11 @@ use crate::common::waiting::wait;
 
 /// Starts four validators with short epochs, and a load that makes the epochs pass quickly.
 fn start(admission: &str) -> (Devnet, Process) {
-    let mut devnet = Devnet::make(4, &["--accounts", "20", "--epoch-blocks", "32", "--admission", admission]);
+    start_with(&["--epoch-blocks", "32", "--admission", admission])
+}
+
+fn start_with(arguments: &[&str]) -> (Devnet, Process) {
+    let mut devnet = Devnet::make(4, &[&["--accounts", "20"], arguments].concat());
     (0..4).for_each(|node| devnet.run(node));
     (0..4).for_each(|node| devnet.wait_ready(node));
     let load = Process::quiet(&mut devnet.load(4, &["--count", "20000", "--rate", "40", "--accounts", "20"]));
@@ -102,4 +106,36 @@ fn a_validator_joins_only_by_approval_and_owners_can_remove_it() {
         serde_json::json!({"owner": owner, "powerMax": "1"})
     );
     assert_eq!(events(&devnet, "PolicyUpdated")[0]["policy"]["minimumFee"], "5");
+}
+
+fn vote(devnet: &Devnet, owner: &str, power: &str) {
+    for voter in 0..3 {
+        submit(devnet, &format!("v{voter}/owner.key"), &["validator", "approve", owner, "--power", power]);
+    }
+}
+
+#[test]
+fn a_second_approved_candidate_waits_until_the_first_has_led_a_block() {
+    let (devnet, _load) = start_with(&["--admission", "approval"]);
+    let owners = ["bank-e", "bank-f"].map(|name| activate_dead_validator(&devnet, name));
+    for owner in &owners {
+        vote(&devnet, owner, "1");
+    }
+
+    // Without probation, the second would join within two early cut-offs, and the four would be no quorum.
+    devnet.wait_height(0, devnet.wait_height(0, 1) + 150);
+    assert_eq!(set(&devnet, "latest").unwrap().1, 5);
+
+    let second = devnet.json(0, &format!("/v1/validators/{}", owners[1])).unwrap();
+    assert_eq!(second["powerLimit"], "1");
+}
+
+#[test]
+fn three_of_four_members_expel_the_fourth_long_before_the_era_ends() {
+    let (devnet, _load) = start_with(&["--admission", "approval"]);
+    vote(&devnet, devnet.genesis().genesis.validators[3].owner.as_ref().unwrap(), "0");
+
+    let voted = devnet.wait_height(0, 1);
+    devnet.wait_height(0, voted + 100);
+    assert_eq!(set(&devnet, "latest").unwrap().1, 3);
 }

@@ -134,6 +134,17 @@ fn a_new_chain_has_a_minimum_fee_and_a_genesis_admits_by_approval() {
 }
 
 #[test]
+fn one_base_unit_buys_one_transaction_on_a_new_chain() {
+    let terminal = Terminal::start(&[]);
+    terminal.ok("tx send --to @first --amount 1");
+
+    let spam = "tx send --key first.key --to @first --amount 0";
+    terminal.fails(&format!("{spam} --fee 0"), "FeeTooLow");
+    terminal.ok(&format!("{spam} --wait 120"));
+    terminal.fails(&format!("{spam} --nonce 1"), "InsufficientBalance");
+}
+
+#[test]
 fn the_default_fee_covers_new_entries_and_a_vote_cannot_raise_what_a_signed_payment_costs() {
     let terminal = Terminal::start(&["--epoch-blocks", "32"]);
     let balance = |name: &str| terminal.json(&format!("account {name}"))["balance"].as_str().unwrap().to_owned();

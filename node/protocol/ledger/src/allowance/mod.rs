@@ -9,7 +9,7 @@ mod guard;
 use std::collections::BTreeMap;
 
 use bizra_simplex::planted::{Bug, planted};
-use bizra_transaction::Address;
+use bizra_transaction::{Address, EXEMPTION_ALLOWANCE_MIN};
 
 use crate::stored::{Fields, StorageError};
 use crate::validator::{Domain, Entries, EntryKey};
@@ -26,6 +26,10 @@ const EXEMPTION_COST: i64 = 256;
 /// An owner is exempt from the minimum fee only while it has this allowance. Customers cannot bring an honest owner
 /// below twice as much, which leaves room for its votes.
 const EXEMPT_FROM: i64 = ALLOWANCE_MAX / 4;
+
+// Nodes admit with a margin. An owner could otherwise end its exemption for next to nothing while a transaction is on its
+// way, at the expense of the origin.
+const _: () = assert!(EXEMPTION_ALLOWANCE_MIN == EXEMPT_FROM + EXEMPTION_COST);
 
 const VERSION: u8 = 1;
 
@@ -55,10 +59,9 @@ impl Allowances {
         self.of(owner) >= EXEMPT_FROM
     }
 
-    /// True if a node admits such a transaction. Without the margin, an owner could end its exemption for next to nothing
-    /// while the transaction is on its way, at the expense of the origin.
+    /// True if a node admits such a transaction.
     pub fn admits_exemption(&self, owner: Address) -> bool {
-        self.of(owner) >= EXEMPT_FROM + EXEMPTION_COST
+        self.of(owner) >= EXEMPTION_ALLOWANCE_MIN
     }
 
     /// Charges the owner of a batch's origin for a transaction that a block has skipped.
