@@ -162,7 +162,7 @@ upgrade: binaries ## Upgrade four validators from each release (or from OLD=path
 ifdef OLD
 	@$(BIN)/bizra-faults upgrade --node $(BIN)/bizra-node --old "$(OLD)"
 else
-	@for release in ea1cc75 072e8a8 b9989e2c d0957b77; do \
+	@for release in ea1cc75 072e8a8 b9989e2c d0957b77 8b004527; do \
 		scripts/step.sh "build-$$release" scripts/released.sh "$$release"; \
 		$(BIN)/bizra-faults upgrade --node $(BIN)/bizra-node --old "$$(scripts/released.sh "$$release")"; \
 		cp target/upgrade/upgrade.json "target/upgrade/$$release.json"; \

@@ -125,6 +125,7 @@ shard_limits() {
 
 shard_releases() {
     step upgrade make upgrade
+    step upgrade-sdks tests/with.sh bizra-node nodejs python -- tests/faults/released-sdks/run.sh 8b004527
     rust_step upgrade-consortium tests/with.sh released-node -- \
         $cargo_test --package bizra-node --tests -- --ignored mixed_releases::
     api_server upgrade-operator released-operator --test campaign -- --ignored upgrade::
