@@ -10,9 +10,23 @@ use crate::faults::Fault;
 use crate::world::World;
 
 /// The number of such votes per thousand blocks.
-pub(crate) const EXPULSION_VOTES: u64 = 25;
+const VOTES: u64 = 25;
+
+/// The same while a jailed member waits for its cut-off, so that both coincide.
+const VOTES_AFTER_JAILING: u64 = 500;
 
 impl World {
+    /// Returns the current number of votes per thousand blocks.
+    pub(crate) fn expulsion_votes(&self) -> u64 {
+        let members = self.oracle.ledger().latest().into_iter().flat_map(|set| &set.members);
+        let mut owners = members.filter_map(|member| account_of(member.owner));
+        if owners.any(|owner| self.is_jailed(owner)) { VOTES_AFTER_JAILING } else { VOTES }
+    }
+
+    fn is_jailed(&self, owner: usize) -> bool {
+        self.oracle.ledger().validator(owner).is_some_and(|validator| validator.status == ValidatorStatus::Jailed)
+    }
+
     /// Lets all honest owners of members vote to expel one member.
     pub(crate) fn expel(&mut self) {
         let Some(node) = self.entry_node().filter(|_| !self.healed) else { return };
@@ -22,10 +36,9 @@ impl World {
         let members = latest.members.iter().filter_map(|member| account_of(member.owner));
         let members: Vec<usize> = members.filter(|owner| *owner < self.nodes.len()).collect();
         let is_byzantine = |owner: &usize| self.nodes[*owner].adversary.is_some();
-        let is_jailed = |owner: &usize| ledger.validator(*owner).is_some_and(|it| it.status == ValidatorStatus::Jailed);
 
         // Without an honest member, a Byzantine one that can still vote or return could reach a third of the power.
-        let is_anyone_dispensable = (0..self.nodes.len()).filter(is_byzantine).all(|owner| is_jailed(&owner));
+        let is_anyone_dispensable = (0..self.nodes.len()).filter(is_byzantine).all(|owner| self.is_jailed(owner));
         let targets = members.iter().copied().filter(|owner| is_anyone_dispensable || is_byzantine(owner));
         let targets: Vec<usize> = targets.collect();
         let voters: Vec<usize> = members.iter().copied().filter(|owner| !is_byzantine(owner)).collect();

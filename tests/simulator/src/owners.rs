@@ -11,7 +11,6 @@ use bizra_transaction::{Ballot, Equivocation, KeyProof, Operation};
 
 use crate::accounts::{FUNDED_HOSTILE, address, ballot, operation};
 use crate::assets::TRADER_REQUESTS;
-use crate::expulsions::EXPULSION_VOTES;
 use crate::hostile::HOSTILE_REQUESTS;
 use crate::hostile_owner::HOSTILE_CHANGES;
 use crate::ledger::{Ledger, STAKE_PER_POWER, name_of};
@@ -57,7 +56,7 @@ impl World {
         let changes = self.scenario.hostile_owner.map(|_| HOSTILE_CHANGES);
         let hostile = self.scenario.hostile_accounts.then_some(HOSTILE_REQUESTS);
         let traders = self.scenario.hostile_accounts.then_some(TRADER_REQUESTS);
-        let expulsions = (self.scenario.expels && owners.is_some()).then_some(EXPULSION_VOTES);
+        let expulsions = (self.scenario.expels && owners.is_some()).then(|| self.expulsion_votes());
         while self.owners.height < self.oracle.ledger().height() {
             self.owners.height += 1;
             for (per_thousand, request) in [

@@ -82,7 +82,7 @@ const LONG_RUN_MIN: u64 = 300_000;
 const LONG_ERAS: u64 = 450;
 
 /// The number of networks in a thousand whose owners expel members, and whose Byzantine owners begin overdrawn.
-const EXPELLING: u64 = 400;
+const EXPELLING: u64 = 500;
 const OVERDRAWN: u64 = 120;
 
 /// The largest initial debt of an owner, in transactions.
