@@ -83,10 +83,10 @@ const LONG_ERAS: u64 = 450;
 
 /// The number of networks in a thousand whose owners expel members, and whose Byzantine owners begin overdrawn.
 const EXPELLING: u64 = 500;
-const OVERDRAWN: u64 = 120;
+const OVERDRAWN: u64 = 150;
 
 /// The largest initial debt of an owner, in transactions.
-const OVERDRAFT_MAX: u64 = 1_500;
+const OVERDRAFT_MAX: u64 = 3_000;
 
 /// The parameters of one run.
 #[derive(Clone, Debug)]

@@ -85,7 +85,8 @@ impl Schedule {
         Self { overdrafts, ..self }
     }
 
-    pub(crate) fn overdrafts(&self) -> &[(usize, i64)] {
+    /// Returns the owners that begin overdrawn, and their allowances.
+    pub fn overdrafts(&self) -> &[(usize, i64)] {
         &self.overdrafts
     }
 

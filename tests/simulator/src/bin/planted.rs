@@ -113,23 +113,39 @@ fn violation_of(bug: Bug, seed: u64) -> Option<String> {
             customers::run(seed..seed + 1).violations.pop().map(|(_, violation)| violation)
         }
         Bug::RequestsRepeated => catch_up::Case::new(seed).run().violations.into_iter().next(),
-        _ => campaign_violation(seed),
+        _ => campaign_violation(bug, seed),
     }
 }
 
 /// Returns the first violation of a seed of the main campaign. Some bugs only cause excess work, so one seed in sixteen
 /// measures an attack strategy instead.
-fn campaign_violation(seed: u64) -> Option<String> {
-    if seed % 16 == 8 {
+fn campaign_violation(bug: Bug, seed: u64) -> Option<String> {
+    let scenario = Scenario::new(seed);
+    let reaches_bug = reaches(&scenario, bug);
+    if reaches_bug.is_none() && seed % 16 == 8 {
         return pace::compare(seed / 16).violations().into_iter().next();
     }
 
     // Long runs take most of the time, and few bugs need them.
-    let scenario = Scenario::new(seed);
-    if scenario.is_long_running() && !seed.is_multiple_of(16) {
+    if !reaches_bug.unwrap_or(!scenario.is_long_running() || seed.is_multiple_of(16)) {
         return None;
     }
     run_scenario(scenario, Trace::Off).violations.into_iter().next().map(|found| found.what)
+}
+
+/// For a bug whose code only few scenarios reach, returns whether this one does.
+fn reaches(scenario: &Scenario, bug: Bug) -> Option<bool> {
+    let has_approvals = scenario.schedule.blocks().is_some() && scenario.adopts_approval;
+    let has_hostile_owner = scenario.hostile_owner.is_some();
+
+    Some(match bug {
+        Bug::OverdraftIgnored => !scenario.schedule.overdrafts().is_empty(),
+        Bug::ApprovalSkipsProbation => has_approvals,
+        Bug::ExpulsionsUnbounded => has_approvals && scenario.expels,
+        Bug::VoteAwaitsEra | Bug::BudgetOrderIgnored => has_approvals && has_hostile_owner,
+        Bug::UnpaidChangeRides => has_hostile_owner && scenario.is_long_running(),
+        _ => return None,
+    })
 }
 
 /// Runs seeds on `jobs` threads until one exposes the bug. The result does not depend on the number of threads, because
