@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use bizra_proto::capacity::{AssetCreators, Capacity};
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
 use bizra_simplex::Protocol;
 use bizra_simplex::types::Digest;
 use bizra_transaction::Instruction::{Burn, Clawback, CreateAsset, Mint, Pay, SetAsset, SetHolder, SetKeys};
 use bizra_transaction::{AssetCode, AssetDefinition, Envelope, KeyList, Powers, Roles, SUPPLY_MAX};
+use proptest::sample::select;
+use proptest::strategy::{Strategy as _, ValueTree as _};
 
 use super::*;
 use crate::Failure::*;
@@ -229,4 +232,89 @@ fn every_entry_is_paid_for_once_and_counts_toward_the_account_limit() {
     world.fails(&[mint(NEW, 1), pay(AssetId::COIN, ISSUER, HOLDER, 1)], AccountLimitReached);
     world.fee = 1;
     world.fails(&[pay(AssetId::COIN, ISSUER, NEW, 90), mint(NEW, 1)], EntryChargeUnpaid);
+}
+
+/// One payment of the coin by the issuer, and the ledger that it meets.
+#[derive(Clone, Copy, Debug)]
+struct PlainPayment {
+    protocol: Protocol,
+    policy: Policy,
+    capacity: Capacity,
+    balance: u64,
+    fee: u64,
+    recipient: Address,
+    amount: u64,
+}
+
+impl PlainPayment {
+    /// Returns the verdict, the effects apart from the index of a failed action, and the state afterward.
+    fn execute(self, action: impl FnOnce(Slot) -> StepAction) -> (Verdict, Vec<Effect>, World) {
+        let funded = [(ISSUER, self.balance), (HOLDER, 1)];
+        let funded = funded.map(|(address, balance)| (address, Account { balance, ..Account::default() }));
+        let mut world = World { accounts: funded.into(), ..World::default() };
+
+        let mut accounts = BlockAccounts::default();
+        let sender = accounts.mention(ISSUER);
+        let action = action(accounts.mention(self.recipient));
+        accounts.load(|address| world.accounts.get(address).copied(), |_| Ok(Vec::new())).unwrap();
+        let envelope = Some(Envelope::new(Digest::default(), [ISSUER]));
+        let step = Step { sender, nonce: 0, fee: self.fee, expiry_height: 9, action, envelope };
+
+        let mut registry =
+            Registry::genesis(Vec::new(), Parameters::default(), self.policy, &mut world.entries).unwrap();
+        registry.set_capacity(self.capacity, &mut world.entries).unwrap();
+        let mut context = ExecutionContext {
+            fees: &mut world.fees,
+            money: &mut StakeTotals::default(),
+            registry: &mut registry,
+            accounts_before: Some(2),
+            effects: Vec::new(),
+            turn: OperationContext {
+                rules: self.protocol.rules(),
+                entries: &mut world.entries,
+                height: 1,
+                recent_block: &|_| None,
+                domain: &|_| Digest::default(),
+                verify: &bizra_transaction::verify,
+                proof_checks: &mut ProofChecks::default(),
+                notes: &mut SideEffects::default(),
+            },
+        };
+        let verdict = apply(&step, 1, &mut accounts, &mut context).unwrap();
+
+        world.count = context.account_count(&accounts).unwrap();
+        let mut effects = context.effects;
+        effects.retain(|effect| !matches!(effect, Effect::ActionFailed { .. }));
+        world.accounts.extend(accounts.touched().iter().map(|one| (one.address, one.account)));
+        (verdict, effects, world)
+    }
+}
+
+/// Older releases execute a plain payment in format 2 as an atomic transaction, and this one as a transfer.
+#[test]
+fn a_plain_payment_has_the_same_result_as_a_transfer_and_as_an_action() {
+    let mut random = proptest::test_runner::TestRunner::deterministic();
+    let protocols = Protocol::ALL.into_iter().filter(|protocol| protocol.rules().has_format_2()).collect::<Vec<_>>();
+    let ledgers = (select(protocols), 0..3_u64, 1..4_u64, 2..4_u64);
+    let payments = (ledgers, 0..7_u64, 0..5_u64, select(vec![ISSUER, HOLDER, NEW]), 0..6_u64);
+
+    let mut verdicts = Vec::new();
+    for _ in 0..20_000 {
+        let (ledger, balance, fee, recipient, amount) = payments.new_tree(&mut random).unwrap().current();
+        let (protocol, minimum_fee, entry_price, entries_max) = ledger;
+        let policy = Policy { minimum_fee, ..Policy::default() };
+        let capacity = Capacity::new(entry_price, entries_max, AssetCreators::Anyone).unwrap();
+        let payment = PlainPayment { protocol, policy, capacity, balance, fee, recipient, amount };
+
+        let as_transfer = payment.execute(|recipient| StepAction::Transfer { recipient, amount });
+        let as_action =
+            payment.execute(|_| StepAction::Atomic(ISSUER, vec![pay(AssetId::COIN, ISSUER, recipient, amount)]));
+        assert_eq!(as_transfer, as_action, "{payment:?}");
+        verdicts.push(as_transfer.0);
+    }
+
+    for failure in [InsufficientBalance, FeeRequired, AccountLimitReached, EntryChargeUnpaid] {
+        assert!(verdicts.contains(&Verdict::Failed(failure)), "{failure:?}");
+    }
+    assert!(verdicts.contains(&Verdict::Applied));
 }
