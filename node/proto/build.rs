@@ -24,6 +24,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     compiler.include_imports(true).include_source_info(true).open_files(files)?;
     std::fs::write(out.join("bizra.bin"), compiler.encode_file_descriptor_set())?;
     tonic_prost_build::configure()
+        .codec_path("crate::codec::LimitedCodec")
         .bytes(".bizra.node.v1.Frame")
         .bytes(".bizra.node.v1.SubmitRequest")
         .bytes(".bizra.node.v1.RelayedTransaction.transaction")

@@ -2,6 +2,7 @@
 
 pub mod capacity;
 pub mod ceremony;
+pub mod codec;
 #[cfg(test)]
 mod compatibility;
 pub mod configuration;

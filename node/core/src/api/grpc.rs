@@ -35,12 +35,12 @@ use super::shutdown::{end_of_grace_period, wait_for_stop};
 use super::trace::TRACEPARENT;
 use super::{Api, ApiError, fairness};
 use crate::connections::ClientListener;
-use crate::mempool::{Admission, Naming, REQUEST_TRANSACTIONS_MAX};
+use crate::mempool::{Admission, Naming};
 
 /// Largest message: 1,024 transactions of the longest kind.
 const MESSAGE_MAX_BYTES: usize = 2 * 1024 * 1024;
-/// Maximum size of an events request: a position and all type names, plus a margin.
-const EVENTS_REQUEST_MAX_BYTES: usize = 4 * 1024;
+/// Maximum size of a request for events, health or reflection. The longest has a position and all type names.
+const SHORT_REQUEST_MAX_BYTES: usize = 4 * 1024;
 /// Maximum size of a request for accounts, with a margin so that too many addresses get a specific error.
 const ACCOUNTS_REQUEST_MAX_BYTES: usize = 64 * 1024;
 /// Maximum concurrent calls on one connection.
@@ -69,6 +69,7 @@ pub async fn serve_grpc(
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(), ApiError> {
     let (health, health_service) = tonic_health::server::health_reporter();
+    let health_service = health_service.max_decoding_message_size(SHORT_REQUEST_MAX_BYTES);
     let routes = add_services(Routes::new(health_service), api)?;
 
     let (stop, stopped) = watch::channel(false);
@@ -92,11 +93,11 @@ pub async fn serve_grpc(
 /// Adds reflection and the client services, and limits each client to its share of all routes.
 fn add_services(routes: Routes, api: Api) -> Result<Routes, ApiError> {
     // Tools use either version of the reflection protocol.
-    let reflection = reflection_builder().build_v1()?;
-    let reflection_alpha = reflection_builder().build_v1alpha()?;
+    let reflection = reflection_builder().build_v1()?.max_decoding_message_size(SHORT_REQUEST_MAX_BYTES);
+    let reflection_alpha = reflection_builder().build_v1alpha()?.max_decoding_message_size(SHORT_REQUEST_MAX_BYTES);
 
     let events =
-        EventsServer::new(EventsService { api: api.clone() }).max_decoding_message_size(EVENTS_REQUEST_MAX_BYTES);
+        EventsServer::new(EventsService { api: api.clone() }).max_decoding_message_size(SHORT_REQUEST_MAX_BYTES);
     let submissions =
         SubmissionsServer::new(SubmissionsService { api: api.clone() }).max_decoding_message_size(MESSAGE_MAX_BYTES);
     let accounts =
@@ -209,10 +210,6 @@ impl Ledger for LedgerService {
         let call = self.call("Submit");
         let trace = trace_of(&self.api, &request, request.get_ref().transactions.len());
         let transactions = request.into_inner().transactions;
-        if transactions.len() > REQUEST_TRANSACTIONS_MAX {
-            let message = format!("a request may contain at most {REQUEST_TRANSACTIONS_MAX} transactions");
-            return call.answer(Err(Status::invalid_argument(message)));
-        }
 
         let admissions = self.api.client_pool().submit(transactions, trace).await;
         let admissions = admissions.into_iter().map(v1::Admission::from).collect();

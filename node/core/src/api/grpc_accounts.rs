@@ -8,9 +8,6 @@ use tonic::{Request, Response, Status};
 
 use super::grpc::{LedgerService, fixed};
 
-/// Maximum number of addresses in one request. Rate limits count requests, so each must stay cheap.
-pub const ADDRESSES_MAX: usize = 100;
-
 #[tonic::async_trait]
 impl Accounts for LedgerService {
     async fn get_accounts(
@@ -18,10 +15,6 @@ impl Accounts for LedgerService {
         request: Request<GetAccountsRequest>,
     ) -> Result<Response<GetAccountsResponse>, Status> {
         self.query("GetAccounts", request, async |GetAccountsRequest { addresses }| {
-            if addresses.len() > ADDRESSES_MAX {
-                let message = format!("the request has {} addresses; send at most {ADDRESSES_MAX}", addresses.len());
-                return Err(Status::invalid_argument(message));
-            }
             let addresses: Vec<Address> =
                 addresses.iter().map(|bytes| fixed(bytes, "an address").map(Address)).collect::<Result<_, _>>()?;
 
@@ -39,6 +32,7 @@ impl Accounts for LedgerService {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use bizra_proto::ceremony::GenesisAccount;
+    use bizra_proto::codec::ADDRESSES_MAX;
     use bizra_proto::v1::accounts_client::AccountsClient;
 
     use super::super::testing::OneNode;

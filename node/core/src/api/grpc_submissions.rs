@@ -2,8 +2,8 @@
 
 use std::pin::Pin;
 
-use bizra_proto::v1;
 use bizra_proto::v1::submissions_server::Submissions;
+use bizra_proto::{codec, v1};
 use futures::{Stream, StreamExt as _, stream};
 use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
@@ -13,7 +13,11 @@ use super::grpc::trace_of;
 use crate::mempool::{Admission, Naming, REQUEST_TRANSACTIONS_MAX, StreamEvent, StreamEvents, StreamSubmitter};
 use crate::state::Receipt;
 use crate::supervision;
+use crate::util::request_stream::{next_request, with_request_error};
 use crate::util::shutdown::unless_stopped;
+
+// Every message that the codec accepts goes to the pool as one request.
+const _: () = assert!(codec::TRANSACTIONS_MAX == REQUEST_TRANSACTIONS_MAX);
 
 const STOPPING: &str =
     "the node is stopping; resend the transactions without a final result to another node, unchanged";
@@ -48,27 +52,27 @@ pub(super) fn open<T: Send + 'static>(
     let (submitter, events) = api.client_pool().stream(trace_of(api, &request, usize::MAX), naming);
     let streams = api.metrics.streams.clone();
     streams.inc();
-    tokio::spawn(supervision::per_request(async move {
-        forward(request.into_inner(), submitter).await;
+    let reader = tokio::spawn(supervision::per_request(async move {
+        let result = forward(request.into_inner(), submitter).await;
         streams.dec();
+        result
     }));
-    answers(events, api.pool.closed(), messages)
+    Box::pin(with_request_error(answers(events, api.pool.closed(), messages), reader))
 }
 
-/// Forwards requests until the client finishes, disconnects or stops reading, or the responses end.
-async fn forward(mut requests: Streaming<v1::SubmitRequest>, mut submitter: StreamSubmitter) {
+/// Forwards requests until the client finishes, disconnects or stops reading, or the responses end. Fails at the first
+/// request that is malformed or exceeds a limit.
+async fn forward(mut requests: Streaming<v1::SubmitRequest>, mut submitter: StreamSubmitter) -> Result<(), Status> {
     loop {
         let request = tokio::select! {
-            request = requests.message() => request,
-            () = submitter.closed() => return,
+            request = next_request(&mut requests) => request?,
+            () = submitter.closed() => return Ok(()),
         };
-        let Ok(Some(v1::SubmitRequest { mut transactions })) = request else { return };
-        while !transactions.is_empty() {
-            let later = transactions.split_off(transactions.len().min(REQUEST_TRANSACTIONS_MAX));
-            if submitter.submit(transactions).await.is_err() {
-                return;
-            }
-            transactions = later;
+        let Some(v1::SubmitRequest { transactions }) = request else { return Ok(()) };
+
+        // The pool's queue counts transactions, so it would not limit empty requests.
+        if !transactions.is_empty() && submitter.submit(transactions).await.is_err() {
+            return Ok(());
         }
     }
 }
@@ -78,7 +82,7 @@ fn answers<T: Send + 'static>(
     events: StreamEvents,
     closed: watch::Receiver<bool>,
     messages: fn(StreamEvent) -> Vec<T>,
-) -> Answers<T> {
+) -> impl Stream<Item = Result<T, Status>> + Send {
     let grouped = stream::unfold(Some((events, closed)), move |state| async move {
         let (mut events, closed) = state?;
         let next = match unless_stopped(&closed, events.next()).await {
@@ -91,7 +95,7 @@ fn answers<T: Send + 'static>(
         };
         Some((stream::iter(group), state))
     });
-    Box::pin(grouped.flatten())
+    grouped.flatten()
 }
 
 /// One message for each transaction, with its id.

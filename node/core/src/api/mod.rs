@@ -41,6 +41,8 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 mod trace;
+#[cfg(test)]
+mod work_tests;
 
 pub use assets::http::{AccountKeysBody, AssetBody, HoldingBody};
 pub use http::{AccountBody, MemberBody};
@@ -62,10 +64,10 @@ use crate::mempool::TransactionPool;
 use crate::monitoring::{StatusHandle, Traces};
 use crate::state::LedgerReader;
 
+pub use bizra_proto::codec::ADDRESSES_MAX;
 pub use events::event_json;
 pub(crate) use grpc::fixed;
 pub use grpc::{LedgerEndpoint, ledger_endpoint, serve_grpc};
-pub use grpc_accounts::ADDRESSES_MAX;
 pub use http_submissions::read_transaction;
 pub use metrics::ApiMetrics;
 pub use problem::Problem;

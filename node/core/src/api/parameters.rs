@@ -1,4 +1,5 @@
-//! Query parameters that concern every route: `minHeight`, and the parameters of other routes, which are rejected.
+//! Query parameters that concern every route: their number, `minHeight`, and the parameters of other routes, which are
+//! rejected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,6 +19,9 @@ use super::queries::MinHeight;
 const MIN_HEIGHT: &str = "minHeight";
 const WAIT: &str = "waitMilliseconds";
 
+/// Maximum parameters in a query string. No route has more than ten, and the longest URL could hold 65,000.
+const PARAMETERS_MAX: usize = 100;
+
 fn name(parameter: &str) -> &str {
     parameter.split('=').next().unwrap_or_default()
 }
@@ -34,6 +38,15 @@ pub(super) fn describe_min_height(document: &mut OpenApi) {
     for query in document.paths.paths.values_mut().filter_map(|path| path.get.as_mut()) {
         query.parameters.get_or_insert_default().push(parameter.clone().into());
     }
+}
+
+/// Rejects a query string with too many parameters, before any other code looks at each.
+pub(super) async fn limit_count(request: Request, next: Next) -> Result<Response, Problem> {
+    let query = request.uri().query().unwrap_or_default();
+    if query.split('&').nth(PARAMETERS_MAX).is_some() {
+        return Err(Problem::bad_request(format!("a request may have at most {PARAMETERS_MAX} query parameters")));
+    }
+    Ok(next.run(request).await)
 }
 
 /// Replaces `minHeight` in the query string by a [`MinHeight`] extension, and waits until the node has reached it.

@@ -2,7 +2,6 @@
 
 use std::future::Future;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{DefaultBodyLimit, MatchedPath, Request, State};
@@ -12,6 +11,7 @@ use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use axum::serve::ListenerExt as _;
 use axum::{Json, Router};
+use bytes::Bytes;
 use serde::Serialize;
 use tokio::sync::watch;
 use tower_http::cors::{AllowOrigin, CorsLayer};
@@ -114,11 +114,12 @@ pub fn router(api: Api) -> Router {
 
     parameters::describe_min_height(&mut document);
     let described = Described::in_document(&document);
-    // The router is cloned for every request, so share the document.
-    let document = Arc::new(document);
+    // Encoded once, because that allocates more than a megabyte. The document has only string keys, so it cannot fail.
+    let document = Bytes::from(serde_json::to_vec(&document).unwrap_or_default());
+    let content_type = [(header::CONTENT_TYPE, "application/json")];
 
     router
-        .route("/v1/openapi.json", get(async move || Json(utoipa::openapi::OpenApi::clone(&document))))
+        .route("/v1/openapi.json", get(async move || (content_type, document)))
         .route("/", get(index))
         .route("/v1", get(index))
         .merge(explorer::router(&api))
@@ -128,6 +129,7 @@ pub fn router(api: Api) -> Router {
         })
         .layer(axum::middleware::from_fn_with_state(api.clone(), parameters::wait_for_height))
         .layer(axum::middleware::from_fn_with_state(described, parameters::reject_foreign))
+        .layer(axum::middleware::from_fn(parameters::limit_count))
         .layer(axum::middleware::from_fn(deadline))
         .layer(axum::middleware::from_fn_with_state(api.metrics.clone(), timed))
         .layer(axum::middleware::from_fn_with_state(api.limits.clone(), fairness::limit_http))

@@ -9,10 +9,9 @@ use futures::{Stream, StreamExt as _, stream};
 use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::mempool::{
-    Admission, REQUEST_TRANSACTIONS_MAX, StreamEvent, StreamEvents, StreamSubmitter, TransactionPool,
-};
+use crate::mempool::{Admission, StreamEvent, StreamEvents, StreamSubmitter, TransactionPool};
 use crate::supervision;
+use crate::util::request_stream::{next_request, with_request_error};
 use crate::util::shutdown::stopped;
 use crate::volume::VolumeState;
 
@@ -46,30 +45,30 @@ impl Relay for RelayService {
         let (submitter, events) = self.pool.relayed_stream();
         let receiving = stopped(self.stopping.clone());
         let answering = stopped(self.stopping.clone());
-        tokio::spawn(supervision::per_request(async move {
+        let reader = tokio::spawn(supervision::per_request(async move {
             tokio::select! {
-                () = receive(request.into_inner(), submitter) => {}
-                () = receiving => {}
+                result = receive(request.into_inner(), submitter) => result,
+                () = receiving => Ok(()),
             }
         }));
 
         let responses = answers(events, self.volume.clone(), self.current.clone());
-        Ok(Response::new(Box::pin(responses.take_until(answering))))
+        Ok(Response::new(Box::pin(with_request_error(responses, reader).take_until(answering))))
     }
 }
 
-async fn receive(mut requests: Streaming<RelayRequest>, mut submitter: StreamSubmitter) {
-    while let Ok(Some(RelayRequest { transactions })) = requests.message().await {
+/// Fails at the first request that is malformed or exceeds a limit.
+async fn receive(mut requests: Streaming<RelayRequest>, mut submitter: StreamSubmitter) -> Result<(), Status> {
+    while let Some(RelayRequest { transactions }) = next_request(&mut requests).await? {
         for group in transactions.chunk_by(|one, other| one.trace_id == other.trace_id) {
             let trace = group.first().and_then(|first| first.trace_id.as_slice().try_into().ok()).map(TraceId);
-            for part in group.chunks(REQUEST_TRANSACTIONS_MAX) {
-                let part = part.iter().map(|RelayedTransaction { transaction, .. }| transaction.clone()).collect();
-                if submitter.submit_under(trace.unwrap_or_default(), part).await.is_err() {
-                    return;
-                }
+            let group = group.iter().map(|RelayedTransaction { transaction, .. }| transaction.clone()).collect();
+            if submitter.submit_under(trace.unwrap_or_default(), group).await.is_err() {
+                return Ok(());
             }
         }
     }
+    Ok(())
 }
 
 /// The admission results, and a response without any at first and whenever one of the node's flags changes.

@@ -8,5 +8,6 @@ pub mod hexadecimal;
 pub mod memo;
 pub(crate) mod memory;
 pub mod parallel;
+pub(crate) mod request_stream;
 pub(crate) mod shares;
 pub(crate) mod shutdown;

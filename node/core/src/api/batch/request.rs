@@ -1,11 +1,14 @@
 //! Reads the transactions of a batch request, within its limits.
 
+use std::fmt;
+
 use axum::body::BodyDataStream;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use bizra_proto::text;
 use bytes::Bytes;
 use futures::StreamExt as _;
-use serde::Deserialize;
+use serde::de::{IgnoredAny, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 use utoipa::{IntoParams, ToSchema};
 
 use crate::api::fairness::body_problem;
@@ -30,7 +33,35 @@ pub(super) struct BatchQuery {
 pub(super) struct BatchBody {
     /// The signed transactions, in hex. List those of one sender in nonce order.
     #[schema(max_items = 1024)]
+    #[serde(deserialize_with = "first_entries")]
     transactions: Vec<String>,
+}
+
+/// Keeps one entry more than a batch may have, and skips the rest without allocating them.
+fn first_entries<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+    struct FirstEntries;
+
+    impl<'de> Visitor<'de> for FirstEntries {
+        type Value = Vec<String>;
+
+        fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+            formatter.write_str("a sequence")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Vec<String>, A::Error> {
+            let mut entries = Vec::new();
+            while let Some(entry) = list.next_element()? {
+                entries.push(entry);
+                if entries.len() > REQUEST_TRANSACTIONS_MAX {
+                    IgnoredAny.visit_seq(list)?;
+                    break;
+                }
+            }
+            Ok(entries)
+        }
+    }
+
+    deserializer.deserialize_seq(FirstEntries)
 }
 
 /// Returns the encoded transactions. A body whose declared length exceeds the limit is not read.
