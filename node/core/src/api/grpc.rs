@@ -385,14 +385,13 @@ impl From<QueryError> for Status {
                 Self::out_of_range(message)
             }
             QueryError::Busy => Self::resource_exhausted(message),
-            QueryError::Storage(_) => Self::internal(message),
             // Not `Unavailable`: proxies would eject the node because of a client's request.
             QueryError::Behind { .. }
             | QueryError::HistoryBehind { .. }
             | QueryError::LinksBehind { .. }
             | QueryError::HistoryAway => Self::failed_precondition(message),
             QueryError::NoHistory => Self::unimplemented(message),
-            QueryError::Stopping | QueryError::Stale(_) => Self::unavailable(message),
+            QueryError::Stopping | QueryError::Stale(_) | QueryError::Storage(_) => Self::unavailable(message),
         }
     }
 }

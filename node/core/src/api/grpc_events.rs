@@ -170,8 +170,7 @@ impl From<EventError> for Status {
             }
             EventError::OtherChain { .. } => Self::aborted(message),
             EventError::Slow(_) => Self::resource_exhausted(message),
-            EventError::Storage(_) => Self::internal(message),
-            EventError::Stopping => Self::unavailable(message),
+            EventError::Stopping | EventError::Storage(_) => Self::unavailable(message),
         }
     }
 }

@@ -179,7 +179,7 @@ impl From<EventError> for Problem {
             EventError::NoSuchIndex { .. } => (StatusCode::NOT_FOUND, "NoSuchIndex"),
             EventError::OtherChain { .. } => (StatusCode::CONFLICT, "OtherChain"),
             EventError::Slow(_) => (StatusCode::REQUEST_TIMEOUT, "SlowSubscriber"),
-            EventError::Storage(_) => (StatusCode::INTERNAL_SERVER_ERROR, "StorageFailed"),
+            EventError::Storage(_) => (StatusCode::SERVICE_UNAVAILABLE, "StorageFailed"),
             EventError::Stopping => (StatusCode::SERVICE_UNAVAILABLE, "Unavailable"),
         };
         Self::new(status, reason, error.to_string())

@@ -141,7 +141,8 @@ impl From<QueryError> for Problem {
             QueryError::HistoryAway => (StatusCode::FAILED_DEPENDENCY, "HistoryAway"),
             QueryError::NoHistory => (StatusCode::NOT_FOUND, "NoHistory"),
             QueryError::Busy => (StatusCode::TOO_MANY_REQUESTS, "Busy"),
-            QueryError::Storage(_) => (StatusCode::INTERNAL_SERVER_ERROR, "StorageFailed"),
+            // Another node can answer.
+            QueryError::Storage(_) => (StatusCode::SERVICE_UNAVAILABLE, "StorageFailed"),
             QueryError::Stopping | QueryError::Stale(_) => (StatusCode::SERVICE_UNAVAILABLE, "Unavailable"),
         };
 

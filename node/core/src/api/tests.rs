@@ -82,6 +82,27 @@ async fn requests_are_timed_by_route_and_paths_create_no_series() {
     assert_eq!(counts.collect::<Vec<_>>(), wanted);
 }
 
+#[test]
+fn a_failed_read_sends_the_client_to_another_node() {
+    use axum::response::IntoResponse as _;
+
+    use crate::event_store::EventError;
+    use crate::storage::StorageError;
+
+    for error in [StorageError::Corrupt, StorageError::Failed] {
+        let query = || queries::QueryError::Storage(error(String::new()));
+        let event = || EventError::Storage(error(String::new()));
+        for problem in [Problem::from(query()), Problem::from(event())] {
+            let body = serde_json::to_value(&problem).unwrap();
+            assert_eq!((&body["title"], &body["retry"]), (&json!("StorageFailed"), &json!(true)));
+            assert_eq!(problem.into_response().status(), 503);
+        }
+        for status in [tonic::Status::from(query()), tonic::Status::from(event())] {
+            assert_eq!(status.code(), tonic::Code::Unavailable);
+        }
+    }
+}
+
 /// A JavaScript number is exact only up to 2^53.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_largest_balance_is_returned_exactly() {

@@ -73,8 +73,7 @@ impl From<QueryError> for PageError {
             QueryError::Behind { .. } | QueryError::HistoryBehind { .. } | QueryError::LinksBehind { .. } => {
                 StatusCode::PRECONDITION_FAILED
             }
-            QueryError::Stopping | QueryError::Stale(_) => StatusCode::SERVICE_UNAVAILABLE,
-            QueryError::Storage(_) => StatusCode::INTERNAL_SERVER_ERROR,
+            QueryError::Stopping | QueryError::Stale(_) | QueryError::Storage(_) => StatusCode::SERVICE_UNAVAILABLE,
         };
         Self(status, super::markup::explanation(&error))
     }
