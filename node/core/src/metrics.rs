@@ -12,6 +12,7 @@ use crate::p2p;
 use crate::peering;
 use crate::retention;
 use crate::state::LedgerMetrics;
+use crate::storage;
 
 /// Duplicates of `bizra_finalized_height` and `bizra_view`, kept for compatibility.
 const DUPLICATES: [&str; 2] = ["`bizra_consensus_finalized_height`", "`bizra_consensus_view`"];
@@ -28,6 +29,7 @@ pub fn table() -> Result<String, prometheus::Error> {
     p2p::register_metrics(&registry)?;
     peering::register_metrics(&registry, None)?;
     retention::register_metrics(&registry)?;
+    storage::register_metrics(&registry)?;
     backup::register_metrics(&registry, &monitoring::StatusHandle::new(bizra_proto::v1::NodeStatus::default()))?;
     let table = registry.table();
     let mut rows: Vec<&str> = table.lines().filter(|row| !DUPLICATES.iter().any(|name| row.contains(name))).collect();

@@ -289,6 +289,20 @@ tests:
           - {labels: '{alertname="BizraProjectionBehind"}', value: 1}
           - {labels: '{alertname="BizraProjectionDiffers"}', value: 1}
 
+  - name: one failed read raises an alert, which resolves
+    interval: 30s
+    input_series:
+      - {series: 'bizra_operator_leader', values: 1x40}
+      - {series: 'bizra_storage_read_failures_total{namespace="a",network="n",pod="n-v0"}', values: 0x10 1x30}
+      - {series: 'bizra_storage_read_failures_total{namespace="a",network="n",pod="n-v1"}', values: 0x40}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 7m
+        exp_samples: [{labels: '{alertname="BizraStorageReadsFailing"}', value: 1}]
+      - expr: *firing
+        eval_time: 13m
+        exp_samples: []
+
   - name: a voted account limit
     interval: 30s
     input_series:

@@ -179,6 +179,14 @@ groups:
           summary: "{{ $labels.pod }} cannot prune old blocks"
           description: "The node keeps retrying, and its volume fills in the meantime. Its log has the error."
           runbook_url: docs/runbooks/volume-full.md
+      - alert: BizraStorageReadsFailing
+        expr: increase(bizra_storage_read_failures_total[5m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.pod }} cannot read its database"
+          description: "Reads have failed in the last five minutes, and the node's log has the error. Its disk may be failing, or the node may lack memory or file descriptors."
+          runbook_url: docs/runbooks/database-corrupt.md
       - alert: BizraCertificateExpiring
         expr: bizra_certificate_not_after_seconds - time() < 7 * 86400 and bizra_certificate_not_after_seconds > 0
         for: 10m

@@ -21,7 +21,7 @@ use crate::p2p::TlsMaterial;
 use crate::recovery::PinnedRestarts;
 use crate::retention;
 use crate::state::LedgerMetrics;
-use crate::storage::format;
+use crate::storage::{self, format};
 
 /// The chain and the keys that the volume is bound to.
 pub(super) struct Identity {
@@ -87,6 +87,7 @@ pub(super) struct Metrics {
     pub(super) transactions: TransactionMetrics,
     pub(super) api: ApiMetrics,
     pub(super) pruning_failures: IntCounter,
+    pub(super) read_failures: IntCounter,
 }
 
 impl Metrics {
@@ -97,6 +98,7 @@ impl Metrics {
             transactions: TransactionMetrics::new(registry)?,
             api: ApiMetrics::new(registry)?,
             pruning_failures: retention::register_metrics(registry)?,
+            read_failures: storage::register_metrics(registry)?,
         })
     }
 }

@@ -118,6 +118,7 @@ impl Node {
         let tls = load_tls(&configuration, &signer)?;
         let (storage, store) =
             Storage::open(&configuration, &mut identity, backup.as_ref(), metrics.ledger, &supervisor)?;
+        storage.database.count_failed_reads_in(metrics.read_failures);
         let data_dir = configuration.data_dir.clone();
         let shutdown = watch::Sender::new(false);
         let startup = Startup { configuration, configuration_file, identity, telemetry, tls, storage, shutdown };

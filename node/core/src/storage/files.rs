@@ -8,7 +8,7 @@
 use std::path::Path;
 
 use super::log_format::check_log;
-use super::{Database, StorageError, cannot};
+use super::{Database, StorageError, cannot, unreadable};
 
 /// Prefix of the file name in CURRENT.
 const MANIFEST_PREFIX: &str = "MANIFEST-";
@@ -25,6 +25,10 @@ pub struct FilesReport {
 /// Checks the logs of a closed database and reads every entry of every family, which verifies tables, blobs and
 /// segments. Detects any flipped byte that could change the result of a read.
 pub fn check_files(directory: &Path) -> Result<FilesReport, StorageError> {
+    read_files(directory).map_err(|error| unreadable::classify(directory, error))
+}
+
+fn read_files(directory: &Path) -> Result<FilesReport, StorageError> {
     let manifest = current_manifest(directory)?;
 
     let mut report = FilesReport::default();

@@ -43,7 +43,7 @@ pub(super) fn options(directory: &Path) -> Result<Options, StorageError> {
     let mut options = Options::default().get_options_from_string(tracking).map_err(failed)?;
 
     // `PointInTime` discards everything from the first invalid record on, which is then known to be the torn write.
-    let is_torn = torn::is_end_torn(&logs).map_err(cannot("read", directory))?;
+    let is_torn = torn::is_end_torn(&logs)?;
     options.set_wal_recovery_mode(if is_torn { DBRecoveryMode::PointInTime } else { RECOVERY });
     Ok(options)
 }

@@ -29,6 +29,7 @@ mod segments;
 mod sorter;
 mod space;
 mod torn;
+mod unreadable;
 mod view;
 mod writes;
 
@@ -37,6 +38,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::RwLock;
+use prometheus::IntCounter;
 use rocksdb::{Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBRecoveryMode, Options, ReadOptions};
 
 pub(crate) use bizra_ledger::Fields;
@@ -44,6 +46,7 @@ pub use bizra_ledger::StorageError;
 pub use deferred::Slice;
 use deferred::{Deferred, Found};
 use engine::Engine;
+pub use engine::register_metrics;
 pub use families::Family;
 use families::{COMPRESSION, PRUNED_PERCENT_MAX};
 pub use files::{FilesReport, check_files};
@@ -55,6 +58,7 @@ use runs::{Merged, RUNS, Runs};
 pub use runs::{Name, Run, history_key};
 use segments::{SEGMENTS, Segments};
 pub use space::{Footprint, Space};
+pub(crate) use unreadable::{quotes, reports_damage};
 pub use view::{BorrowedEntry, Cursor, View};
 use writes::Effects;
 pub use writes::{FrozenEffects, Writes};
@@ -165,6 +169,10 @@ impl Database {
 
     /// Opens or creates the database in `directory`.
     pub fn open(directory: &Path) -> Result<Self, StorageError> {
+        Self::open_for_writing(directory).map_err(|error| unreadable::classify(directory, error))
+    }
+
+    fn open_for_writing(directory: &Path) -> Result<Self, StorageError> {
         format::check(directory)?;
         let options = logs::options(directory)?;
         format::record(directory, format::WRITTEN)?;
@@ -196,6 +204,10 @@ impl Database {
 
     /// Opens an existing database without changing anything in it.
     pub fn open_read_only(directory: &Path) -> Result<Self, StorageError> {
+        Self::open_for_reading(directory).map_err(|error| unreadable::classify(directory, error))
+    }
+
+    fn open_for_reading(directory: &Path) -> Result<Self, StorageError> {
         format::check(directory)?;
         let options = logs::options(directory)?;
 
@@ -234,6 +246,11 @@ impl Database {
     /// Makes this the node's own database: damage that any handle finds from now on stops the node.
     pub(crate) fn report_damage_to(&self, supervisor: &Supervisor) {
         self.db.set_supervisor(supervisor);
+    }
+
+    /// Counts the reads that fail on any handle from now on.
+    pub(crate) fn count_failed_reads_in(&self, counter: IntCounter) {
+        self.db.set_read_failures(counter);
     }
 
     fn family(&self, family: Family) -> Result<&ColumnFamily, StorageError> {
@@ -412,7 +429,7 @@ impl Database {
     fn set_options(&self, options: &[(&str, String)]) -> Result<(), StorageError> {
         let options: Vec<(&str, &str)> = options.iter().map(|(name, value)| (*name, value.as_str())).collect();
         for family in Family::MERGED_BY_SIZE {
-            self.db.set_options_cf(self.family(family)?, &options).map_err(self.db.failed())?;
+            self.db.set_options_cf(self.family(family)?, &options).map_err(self.db.write_failed())?;
         }
         Ok(())
     }
@@ -435,7 +452,7 @@ impl Database {
 
     /// Makes all earlier commits durable, except for deferred effects.
     pub fn sync(&self) -> Result<(), StorageError> {
-        self.db.flush_wal(true).map_err(self.db.failed())
+        self.db.flush_wal(true).map_err(self.db.write_failed())
     }
 
     /// Starts an empty set of writes.

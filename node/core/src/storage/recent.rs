@@ -130,7 +130,7 @@ impl Recent {
         tables.growing.extend(entries.iter().copied());
         drop(tables);
 
-        database.write_opt(batch, options).map_err(database.failed())
+        database.write_opt(batch, options).map_err(database.write_failed())
     }
 
     /// Starts a sort if enough entries have accumulated. Call it after a write.
@@ -173,7 +173,7 @@ fn sort(database: &Engine, tables: &RwLock<Tables>, writing: &Mutex<()>) -> Resu
         ingest(database, Family::Transactions, TABLE_NAME, entries.into_iter().map(Ok))?;
         database
             .delete_range_cf(family_named(database, RECENT)?, 0_u64.to_be_bytes(), next.to_be_bytes())
-            .map_err(database.failed())?;
+            .map_err(database.write_failed())?;
     }
 
     tables.write().sorting = Arc::default();

@@ -275,9 +275,9 @@ fn merge(database: &Engine, weight: &AtomicUsize) -> Result<(), StorageError> {
     }
 
     ingest(database, Family::History, TABLE_NAME, merged)?;
-    database.write(removal).map_err(database.failed())?;
+    database.write(removal).map_err(database.write_failed())?;
     // Almost everything in the write buffer is now deleted, so this flush writes almost nothing to disk.
-    database.flush_cf(family).map_err(database.failed())
+    database.flush_cf(family).map_err(database.write_failed())
 }
 
 #[cfg(test)]

@@ -156,7 +156,7 @@ pub(super) fn resolve(database: &Engine, key: &[u8], value: Vec<u8>) -> Result<O
 
     match stored(database, key)? {
         // The body was not pruned or moved, so the file must have it.
-        Some(now) if now == value => Err(database.report_if_damaged(error)),
+        Some(now) if now == value => Err(database.report_failed_read(error)),
         Some(now) => resolve(database, key, now),
         None => Ok(None),
     }
@@ -187,9 +187,9 @@ pub(super) fn remove_unneeded(database: &Engine) -> Result<(), StorageError> {
         }
 
         let [from, to] = [last.segment, last.segment + 1].map(u64::to_be_bytes);
-        database.delete_range_cf(family_named(database, SEGMENTS)?, from, to).map_err(database.failed())?;
+        database.delete_range_cf(family_named(database, SEGMENTS)?, from, to).map_err(database.write_failed())?;
         // A power loss must not restore a pointer into the removed file.
-        database.flush_wal(true).map_err(database.failed())?;
+        database.flush_wal(true).map_err(database.write_failed())?;
         let path = path_of(database, last.segment);
         fs::remove_file(&path).map_err(cannot("remove", &path))?;
     }

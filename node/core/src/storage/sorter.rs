@@ -55,7 +55,7 @@ pub(super) fn ingest(
     entries: impl Iterator<Item = Result<(impl AsRef<[u8]>, impl AsRef<[u8]>), StorageError>>,
 ) -> Result<(), StorageError> {
     // An ingested table survives a power loss, so the turns that it came from must be durable too.
-    database.flush_wal(true).map_err(database.failed())?;
+    database.flush_wal(true).map_err(database.write_failed())?;
 
     let mut options = Options::default();
     options.set_compression_type(COMPRESSION);
@@ -71,16 +71,16 @@ pub(super) fn ingest(
     }
 
     let mut writer = SstFileWriter::create(&options);
-    writer.open(&path).map_err(database.failed())?;
+    writer.open(&path).map_err(database.write_failed())?;
     for entry in entries {
         let (key, value) = entry?;
-        writer.put(key, value).map_err(database.failed())?;
+        writer.put(key, value).map_err(database.write_failed())?;
     }
-    writer.finish().map_err(database.failed())?;
+    writer.finish().map_err(database.write_failed())?;
 
     let mut options = IngestExternalFileOptions::default();
     options.set_move_files(true);
     database
         .ingest_external_file_cf_opts(family_named(database, family.name())?, &options, vec![path])
-        .map_err(database.failed())
+        .map_err(database.write_failed())
 }

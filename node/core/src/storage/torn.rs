@@ -12,6 +12,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use super::log_format::{BLOCK_BYTES, HEADER_BYTES, Header, check_log};
+use super::{StorageError, cannot};
 
 /// The unit that a drive writes atomically.
 const SECTOR_BYTES: usize = 512;
@@ -20,22 +21,26 @@ const SECTOR_BYTES: usize = 512;
 const PAGE_BYTES: usize = 4_096;
 
 /// True if the first invalid record in these logs, which are ordered by age, is a torn write at the end of the newest.
-pub(super) fn is_end_torn(logs: &[PathBuf]) -> io::Result<bool> {
+pub(super) fn is_end_torn(logs: &[PathBuf]) -> Result<bool, StorageError> {
     let Some((newest, older)) = logs.split_last() else { return Ok(false) };
-    let newest = Log::open(newest)?;
-    let tail = newest.written_bytes()?.saturating_sub(PAGE_BYTES);
-    // Every start runs this check, so all records are read only if the end is torn.
-    let Some(record) = newest.first_invalid(tail / BLOCK_BYTES)? else { return Ok(false) };
-    if !newest.has_zeroed_sector(record, tail)? {
+    if !has_only_a_torn_end(newest).map_err(cannot("read", newest))? {
         return Ok(false);
     }
 
     for log in older {
-        if Log::open(log)?.first_invalid(0)?.is_some() {
+        if Log::open(log).and_then(|log| log.first_invalid(0)).map_err(cannot("read", log))?.is_some() {
             return Ok(false);
         }
     }
-    Ok(newest.first_invalid(0)? == Some(record))
+    Ok(true)
+}
+
+fn has_only_a_torn_end(path: &Path) -> io::Result<bool> {
+    let log = Log::open(path)?;
+    let tail = log.written_bytes()?.saturating_sub(PAGE_BYTES);
+    // Every start runs this check, so all records are read only if the end is torn.
+    let Some(record) = log.first_invalid(tail / BLOCK_BYTES)? else { return Ok(false) };
+    Ok(log.has_zeroed_sector(record, tail)? && log.first_invalid(0)? == Some(record))
 }
 
 /// A log that is read one block at a time. Every block starts with a record header.

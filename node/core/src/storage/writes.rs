@@ -219,7 +219,7 @@ fn write(database: &Database, batch: WriteBatch, receipts: &[(Id, Receipt)], syn
     let mut options = WriteOptions::default();
     options.set_sync(sync);
     if receipts.is_empty() {
-        return database.db.write_opt(batch, &options).map_err(database.db.failed());
+        return database.db.write_opt(batch, &options).map_err(database.db.write_failed());
     }
     database.recent.write(&database.db, batch, &options, receipts)
 }

@@ -6,7 +6,7 @@ use bizra_proto::exit::{ExitReason, Termination};
 use rustix::io::Errno;
 
 use crate::snapshot::DatabaseFolders;
-use crate::storage::{Database, Footprint, Space, StorageError};
+use crate::storage::{Database, Footprint, Space, StorageError, quotes};
 
 /// The share of the volume that is reserved for voting: 1.25 GiB of the default 10 GiB. That covers the write-ahead
 /// logs, the working space of pruning, and more than a week of empty blocks.
@@ -92,12 +92,6 @@ pub fn detect_full_volume(termination: Termination, data_dir: &Path) -> Terminat
         return volume_full(&termination.message, space);
     }
     termination
-}
-
-/// RocksDB's errors have no error number, but they quote the C library's text, as Rust's do.
-fn quotes(message: &str, errno: Errno) -> bool {
-    let text = std::io::Error::from(errno).to_string();
-    message.contains(text.split(" (os error").next().unwrap_or(&text))
 }
 
 fn volume_full(cause: &str, Space { total_bytes, free_bytes }: Space) -> Termination {

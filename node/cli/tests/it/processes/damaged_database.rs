@@ -1,14 +1,17 @@
-//! A node that finds damage in an old block stops, whoever reads the block, and keeps its data.
+//! A node that finds damage in an old block stops, whoever reads the block, and keeps its data. An unreadable sector is
+//! damage too, but other failed reads are only counted.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
+use std::process::Command;
 
 use bizra_proto::exit::ExitReason;
 use bizra_test_support::wait;
+use rustix::io::Errno;
 
 use super::history::configure;
 use crate::common::devnet::Devnet;
-use crate::common::process::run;
+use crate::common::process::{command, run};
 
 const VALIDATOR: usize = 0;
 const ARCHIVE: usize = 1;
@@ -19,8 +22,10 @@ const HEIGHT_MIN: u64 = 16;
 
 const SEGMENT: &str = "f0/database/000001.bodies";
 
-/// Returns a stopped devnet in which the archive's first bodies are damaged, and the archive's height.
-fn damaged_devnet() -> (Devnet, u64) {
+const RECORD: &str = "f0/database/FOUND-CORRUPT";
+
+/// Returns a stopped devnet in which the archive has a segment file, and the archive's height.
+fn devnet_with_history() -> (Devnet, u64) {
     let mut devnet = Devnet::with_full_nodes(1, 2);
     for archive in [ARCHIVE, NEW_ARCHIVE] {
         configure(&devnet, archive, |node| node.sync.snapshot = false);
@@ -35,7 +40,12 @@ fn damaged_devnet() -> (Devnet, u64) {
     let height = devnet.wait_height(ARCHIVE, HEIGHT_MIN.max(devnet.wait_height(VALIDATOR, 1) + 2));
     devnet.stop(ARCHIVE);
     devnet.stop(VALIDATOR);
+    (devnet, height)
+}
 
+/// Like [`devnet_with_history`], with damage to the archive's first bodies.
+fn damaged_devnet() -> (Devnet, u64) {
+    let (devnet, height) = devnet_with_history();
     let segment = File::options().write(true).open(devnet.path(SEGMENT)).unwrap();
     let damage = vec![b'X'; segment.metadata().unwrap().len() as usize / 3];
     segment.write_all_at(&damage, 0).unwrap();
@@ -77,7 +87,7 @@ fn damage_stops_an_archive_for_every_reader_and_it_restarts_only_as_another_kind
     type Reader = fn(&mut Devnet, u64);
     let (mut devnet, height) = damaged_devnet();
     let bodies = fs::read(devnet.path(SEGMENT)).unwrap();
-    let record = devnet.path("f0/database/FOUND-CORRUPT");
+    let record = devnet.path(RECORD);
 
     let readers: [(&str, Reader); 4] = [
         ("a REST subscription", read_rest_events),
@@ -101,4 +111,73 @@ fn damage_stops_an_archive_for_every_reader_and_it_restarts_only_as_another_kind
     start_archive(&mut devnet);
     assert_eq!(devnet.get(ARCHIVE, "/v1/blocks/1").unwrap().0, 200);
     assert!(fs::read(devnet.path(SEGMENT)).unwrap() == bodies, "no data is deleted");
+}
+
+/// Makes the archive's reads fail.
+struct FailingReads {
+    library: String,
+    plan: String,
+}
+
+impl FailingReads {
+    fn new(devnet: &Devnet) -> Self {
+        let library = devnet.path("failing_reads.so");
+        let source = "tests/it/processes/failing_reads.c";
+        let compiled = Command::new("cc").args(["-std=gnu23", "-shared", "-fPIC", "-o", &library, source]).status();
+        assert!(compiled.unwrap().success());
+        Self { library, plan: devnet.path("failing_reads") }
+    }
+
+    fn run_archive(&self, devnet: &mut Devnet) {
+        let _ = fs::remove_file(devnet.path(RECORD));
+        devnet.run_with(ARCHIVE, command(&[]).env("LD_PRELOAD", &self.library).env("FAILING_PLAN", &self.plan));
+    }
+
+    fn begin(&self, extension: &str, errno: Errno, reads: u32) {
+        fs::write(&self.plan, format!("{extension} {} {reads}", errno.raw_os_error())).unwrap();
+    }
+
+    fn end(&self) {
+        fs::remove_file(&self.plan).unwrap();
+    }
+}
+
+#[test]
+fn a_read_error_is_damage_only_if_the_disk_reports_it_twice() {
+    let (mut devnet, height) = devnet_with_history();
+    let failing = FailingReads::new(&devnet);
+    let assert_is_unreadable = |devnet: &mut Devnet, extension: &str| {
+        assert_stops_as_corrupt(devnet, extension);
+        let record = fs::read_to_string(devnet.path(RECORD)).unwrap();
+        assert!(record.contains("unreadable") && record.contains(extension), "{record}");
+        failing.end();
+    };
+
+    for (errno, reads) in [(Errno::IO, 1), (Errno::NOMEM, u32::MAX)] {
+        failing.run_archive(&mut devnet);
+        devnet.wait_height(ARCHIVE, 1);
+        failing.begin(".bodies", errno, reads);
+
+        let statuses = (1..=height).map(|block| devnet.get(ARCHIVE, &format!("/explorer/blocks/{block}")).unwrap().0);
+        let failures = statuses.filter(|status| *status == 503).count() as u64;
+        assert!(failures > 0, "{errno}");
+        assert_eq!(devnet.count(ARCHIVE, "bizra_storage_read_failures_total"), Some(failures), "{errno}");
+        failing.end();
+        devnet.stop(ARCHIVE);
+    }
+
+    for (extension, errno) in [(".bodies", Errno::IO), (".sst", Errno::IO), (".sst", Errno::BADMSG)] {
+        failing.run_archive(&mut devnet);
+        devnet.wait_height(ARCHIVE, 1);
+        failing.begin(extension, errno, u32::MAX);
+        read_rest_events(&mut devnet, height);
+        assert_is_unreadable(&mut devnet, extension);
+    }
+
+    // Opening the database reads these files.
+    for extension in [".sst", ".log"] {
+        failing.begin(extension, Errno::IO, u32::MAX);
+        failing.run_archive(&mut devnet);
+        assert_is_unreadable(&mut devnet, extension);
+    }
 }
