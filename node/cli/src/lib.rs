@@ -28,6 +28,8 @@ pub mod termination;
 
 use std::process::ExitCode;
 
+use bizra_monitoring::logging;
+
 pub use command_line::{Command, CommandLine};
 
 /// The entry point of the binary.
@@ -35,6 +37,13 @@ pub fn main() -> ExitCode {
     // Return memory to the system on jemalloc's background thread. Not every build enables it by default.
     let _ = tikv_jemalloc_ctl::background_thread::write(true);
     let command_line = CommandLine::read(std::env::args_os()).unwrap_or_else(|error| error.exit());
-    bizra_monitoring::logging::start(command_line.log_format);
-    termination::finish(command_line.run())
+
+    logging::start(command_line.log_format);
+    if matches!(command_line.command, Command::Run(_) | Command::Wallet(_)) {
+        logging::start_queue();
+    }
+
+    let code = termination::finish(command_line.run());
+    logging::flush();
+    code
 }

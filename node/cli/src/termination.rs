@@ -70,8 +70,7 @@ pub fn finish(result: Result<(), CliError>) -> ExitCode {
 }
 
 fn report(message: &str, code: ExitCode) -> ExitCode {
-    // If standard error is closed, the error cannot be reported anywhere.
-    let _ = writeln!(std::io::stderr(), "error: {message}");
+    bizra_monitoring::logging::print(format_args!("error: {message}"));
     code
 }
 

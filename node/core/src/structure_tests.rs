@@ -28,11 +28,14 @@ fn unsupervised_spawns(code: &str) -> Vec<String> {
 
 #[test]
 fn every_thread_and_task_is_supervised() {
-    let entries = ["src", "src/util"].into_iter().flat_map(|directory| fs::read_dir(directory).unwrap());
+    let directories = ["src", "src/util", "../common/monitoring/src"];
+    let entries = directories.into_iter().flat_map(|directory| fs::read_dir(directory).unwrap());
     let modules = entries.map(|entry| entry.unwrap().path()).filter(|path| !path.ends_with("util"));
     // `parallel` waits for its workers before it returns, and propagates their panics.
     let modules = modules.filter(|path| !path.ends_with("supervision") && !path.ends_with("parallel.rs"));
-    for path in modules.chain(["../common/monitoring/src".into(), "../cli/src/commands/node/run.rs".into()]) {
+    // The log's thread belongs to the process, not to a node, and ignores all errors.
+    let modules = modules.filter(|path| !path.ends_with("log_queue.rs"));
+    for path in modules.chain(["../cli/src/commands/node/run.rs".into()]) {
         let found = unsupervised_spawns(&product_code(&path));
         assert!(found.is_empty(), "{}: start these through the module `supervision`: {found:#?}", path.display());
     }

@@ -140,6 +140,13 @@ impl CommandLine {
     /// Runs the command until it completes, fails or receives a termination signal.
     pub fn run(self) -> ExitCode {
         logging::start(LogFormat::Json);
+        logging::start_queue();
+        let code = self.run_to_end();
+        logging::flush();
+        code
+    }
+
+    fn run_to_end(self) -> ExitCode {
         let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
             Ok(runtime) => runtime,
             Err(error) => return failed(&error),

@@ -147,7 +147,7 @@ impl CommandLine {
             Command::OwnerKey { validator } => write_owner_key(&validator),
             Command::Run(arguments) => run(*arguments),
         };
-        match result {
+        let code = match result {
             Ok(()) => ExitCode::SUCCESS,
             // Only `run` sets up logging. Log collectors reject lines that are not JSON, and this line is the most
             // important one.
@@ -156,10 +156,12 @@ impl CommandLine {
                 ExitCode::FAILURE
             }
             Err(error) => {
-                eprintln!("error: {error}");
+                logging::print(format_args!("error: {error}"));
                 ExitCode::FAILURE
             }
-        }
+        };
+        logging::flush();
+        code
     }
 }
 
@@ -195,6 +197,7 @@ fn write_owner_key(validator: &str) -> Result<(), Failure> {
 #[tokio::main]
 async fn run(arguments: RunArguments) -> Result<(), Failure> {
     logging::start(LogFormat::Json);
+    logging::start_queue();
     let mut config = kube::Config::infer().await?;
     // A rejected write is planned again instead of being retried.
     config.default_retry = false;

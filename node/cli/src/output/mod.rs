@@ -87,6 +87,5 @@ pub(crate) fn is_read(written: io::Result<()>) -> Result<bool, CliError> {
 /// Prints a progress message on standard error, which keeps it out of the results.
 pub(crate) fn progress(message: impl std::fmt::Display) {
     status_line::erase();
-    // Standard error may be closed; the command's result does not depend on it.
-    let _ = writeln!(io::stderr(), "{message}");
+    bizra_monitoring::logging::print(message);
 }

@@ -21,9 +21,10 @@ impl Registry {
         Self::default()
     }
 
-    /// Creates a registry with the process metrics: CPU seconds, memory and open files. Only Linux has them.
+    /// Creates a registry with the process metrics: dropped log lines and, on Linux, CPU seconds, memory and open files.
     pub fn of_process() -> Result<Self, prometheus::Error> {
         let registry = Self::new();
+        registry.add(crate::logging::DROPPED_LINES.clone())?;
         #[cfg(target_os = "linux")]
         registry.register(Box::new(prometheus::process_collector::ProcessCollector::for_self()))?;
         Ok(registry)

@@ -51,7 +51,8 @@ fn a_node_that_its_peers_left_behind_says_so_and_its_advice_works() {
     devnet.run(1);
     let reason = wait("the reason", || devnet.readiness(1).filter(|reason| reason.contains("keeps block")));
     assert!(reason.contains("retention.archive = false"), "{reason}");
-    assert!(devnet.log(1).lines().any(|line| line.contains("WARN") && line.contains("no connected peer keeps block")));
+    let is_warning = |line: &str| line.contains("WARN") && line.contains("no connected peer keeps block");
+    wait("the warning", || devnet.log(1).lines().any(is_warning).then_some(()));
     assert_eq!(devnet.get(1, "/v1/blocks/1").unwrap().0, 200, "it keeps what it has");
 
     devnet.stop(1);

@@ -47,6 +47,7 @@ mod runbooks;
 mod shell;
 mod shutdown;
 mod signers;
+mod stalled_log;
 mod standalone;
 mod standalone_recovery;
 mod stops;
