@@ -37,6 +37,10 @@ impl ConsensusMetrics {
                 "bizra_snapshot_failures_total",
                 "Snapshots that could not be created. Without its snapshot, a node cannot vote to end an epoch.",
             )?,
+            damaged: registry.counter(
+                "bizra_snapshot_damaged_total",
+                "Stored snapshots that were found damaged. Each is deleted, and created again if its state is kept.",
+            )?,
         };
 
         Ok(Self {

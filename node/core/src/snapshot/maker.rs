@@ -1,5 +1,5 @@
-//! The thread that creates snapshots. It runs when a scheduled cut-off is executed, and once at startup to create
-//! missing ones.
+//! The thread that creates snapshots. It runs when a scheduled cut-off is executed or a snapshot is found damaged, and
+//! once at startup to create missing ones.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +12,7 @@ use bizra_simplex::schedule::Schedule;
 use prometheus::{IntCounter, IntGauge};
 
 use super::chunk::Chunker;
-use super::store::{SnapshotError, SnapshotStore};
+use super::store::{Damaged, SnapshotError, SnapshotStore};
 use crate::block_store::BlockStore;
 use crate::state::{LedgerReader, cutoffs_since};
 use crate::storage::{Database, StorageError};
@@ -33,6 +33,8 @@ pub struct SnapshotMetrics {
     pub made_height: IntGauge,
     /// Snapshots that could not be created.
     pub failures: IntCounter,
+    /// Stored snapshots that were found damaged.
+    pub damaged: IntCounter,
 }
 
 /// Called when a snapshot is ready, because a vote may be waiting for it.
@@ -40,7 +42,7 @@ pub type SnapshotCallback = Box<dyn Fn() + Send>;
 
 /// Handle to the thread. Dropping it stops the thread after the current chunk.
 pub struct SnapshotMaker {
-    wake: Option<Sender<()>>,
+    wake: Sender<()>,
     stopped: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
@@ -56,25 +58,24 @@ impl SnapshotMaker {
         metrics: SnapshotMetrics,
     ) -> std::io::Result<Self> {
         let (wake, woken) = channel();
+        store.wake_on_damage(wake.clone());
         let stopped = Arc::new(AtomicBool::new(false));
         let worker = Worker { database, blocks, restarts, store, made, metrics, stopped: Arc::clone(&stopped) };
         let thread = crate::supervision::permanent_thread("snapshots", move || worker.run(&woken))?;
-        Ok(Self { wake: Some(wake), stopped, thread: Some(thread) })
+        Ok(Self { wake, stopped, thread: Some(thread) })
     }
 
     /// Wakes the thread. Call it after a scheduled cut-off is executed and committed.
     pub fn cutoff_executed(&self) {
-        if let Some(wake) = &self.wake {
-            // The thread exits only when the node stops.
-            let _ = wake.send(());
-        }
+        // The thread exits only when the node stops.
+        let _ = self.wake.send(());
     }
 }
 
 impl Drop for SnapshotMaker {
     fn drop(&mut self) {
-        self.wake = None;
         self.stopped.store(true, Ordering::Relaxed);
+        let _ = self.wake.send(());
         if let Some(thread) = self.thread.take() {
             // A panic was already logged. Without snapshots, this node stops voting at the next boundary.
             let _ = thread.join();
@@ -95,8 +96,8 @@ struct Worker {
 
 impl Worker {
     fn run(&self, woken: &Receiver<()>) {
-        loop {
-            match self.make_missing() {
+        while self.check_running().is_ok() {
+            match self.make_and_repair() {
                 Ok(()) => {}
                 Err(SnapshotError::Stopped) => return,
                 Err(error) => {
@@ -127,6 +128,40 @@ impl Worker {
         Ok(era_start.max(after_restart))
     }
 
+    /// Votes may wait for a missing snapshot, so those come first.
+    fn make_and_repair(&self) -> Result<(), SnapshotError> {
+        let damaged = self.store.take_damaged();
+        self.metrics.damaged.inc_by(damaged.len() as u64);
+        for Damaged { cutoff, .. } in &damaged {
+            self.store.remove_damaged(*cutoff)?;
+        }
+
+        self.make_missing()?;
+        damaged.into_iter().try_for_each(|damaged| self.remake_old(damaged))
+    }
+
+    /// Tries once to create a damaged snapshot again that only peers and the backup need.
+    fn remake_old(&self, Damaged { cutoff, root }: Damaged) -> Result<(), SnapshotError> {
+        if self.store.manifest(cutoff).is_some() {
+            return Ok(());
+        }
+
+        let reader = LedgerReader::new(self.database.clone());
+        let has_state = (reader.oldest()?..=reader.totals()?.height).contains(&cutoff);
+        let remade = match root.filter(|_| has_state) {
+            Some(root) => self.store.remake(&self.database, cutoff, root, || self.check_running()),
+            None => Ok(false),
+        };
+
+        match remade {
+            Ok(true) => tracing::info!(cutoff, "snapshot created again"),
+            Ok(false) => tracing::warn!(cutoff, "an old snapshot cannot be created again; peers must use a newer one"),
+            Err(SnapshotError::Stopped) => return Err(SnapshotError::Stopped),
+            Err(error) => tracing::warn!(cutoff, %error, "cannot create an old snapshot again"),
+        }
+        Ok(())
+    }
+
     /// Creates the missing snapshots from the start of the current era on, oldest first. The next scheduled boundary
     /// names the oldest one, and heights and cut-offs keep advancing while it is missing. Older snapshots are never
     /// requested.
@@ -136,7 +171,7 @@ impl Worker {
         let needed = self.needed(Schedule { epoch_blocks })?;
         let mut cutoffs = cutoffs_since(&self.database, needed)?;
         let oldest = reader.oldest()?;
-        cutoffs.retain(|cutoff| *cutoff >= oldest && self.store.root(*cutoff).is_none());
+        cutoffs.retain(|cutoff| *cutoff >= oldest && self.store.manifest(*cutoff).is_none());
 
         for cutoff in cutoffs.into_iter().rev() {
             let start = Instant::now();
@@ -153,7 +188,7 @@ impl Worker {
             let chunks = self.store.manifest(cutoff).map_or(0, |manifest| manifest.hashes.len());
             let milliseconds = start.elapsed().saturating_sub(PAUSE * pauses).as_millis() as u64;
             tracing::info!(cutoff, %root, chunks, milliseconds, pauses, "snapshot created");
-            self.metrics.made_height.set(cutoff.cast_signed());
+            self.metrics.made_height.set(self.metrics.made_height.get().max(cutoff.cast_signed()));
             (self.made)();
         }
         Ok(())
@@ -163,6 +198,10 @@ impl Worker {
 fn may_pause(pauses: u32, executed: u64, next_cutoff: u64) -> bool {
     pauses < PAUSES_MAX && next_cutoff.saturating_sub(executed) > SPARE_BLOCKS_MIN
 }
+
+#[cfg(test)]
+#[path = "damage_tests.rs"]
+mod damage_tests;
 
 #[cfg(test)]
 mod tests {

@@ -20,6 +20,7 @@ mod join;
 mod lease;
 mod links;
 mod maker;
+mod manifest;
 mod service;
 pub mod store;
 mod walk;

@@ -9,6 +9,7 @@ mod capacity;
 mod copied;
 mod damaged_backup;
 mod damaged_database;
+mod damaged_snapshot;
 mod description;
 mod devnet;
 mod early_epochs;

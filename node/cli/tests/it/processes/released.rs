@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use bizra_node::configuration::PeeringConfiguration;
+use bizra_node::snapshot::SnapshotStore;
 use bizra_simplex::Protocol;
 use bizra_test_support::devnet::Service;
 use bizra_test_support::{HANG_TIMEOUT, repository};
@@ -67,6 +68,19 @@ fn unpack(commit: &str) -> TempDir {
     let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).status().unwrap();
     assert!(unpacked.success());
     folder
+}
+
+#[test]
+fn the_snapshots_of_every_release_are_kept_and_served() {
+    for commit in ["ea1cc75", "072e8a8"].into_iter().chain(WITH_ASSETS) {
+        let folder = unpack(commit);
+        let path = folder.path().join("v0/snapshots");
+        let names = fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().file_name());
+        let cutoffs: Vec<u64> = names.map(|name| name.to_str().unwrap().parse().unwrap()).collect();
+
+        let store = SnapshotStore::open(&path).unwrap();
+        assert!(!cutoffs.is_empty() && cutoffs.iter().all(|cutoff| store.chunk(*cutoff, 0).is_some()), "{commit}");
+    }
 }
 
 #[test]
