@@ -195,6 +195,11 @@ def generate(bin_dir: Path) -> str:
             Its help lists only the client commands. Wherever a command takes an account, it accepts an address in
             either form, or a key file whose name ends in `.key`."""
         ),
+        paragraph(
+            """A file that a command reads may have at most 8 MiB. A payout file may have 128 MiB. Files that grow with
+            the ledger may have 4 GiB: a genesis, a member file, epoch links, a payout's result and the tokens of
+            `load`."""
+        ),
         index(programs),
     ]
     for program in programs:

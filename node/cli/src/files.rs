@@ -1,6 +1,6 @@
 //! Reads and writes the files that users name in commands.
 
-use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use bizra_node::configuration::Configuration;
@@ -34,20 +34,37 @@ pub(crate) fn require_known_format(data_dir: &Path) -> Result<(), CliError> {
 
 /// Reads a text file.
 pub(crate) fn read(path: &Path) -> Result<String, CliError> {
-    text::read(path)
-        .map_err(|error| CliError::Failed(format!("cannot read {}: {error}", folder::absolute(path).display())))
+    text::read(path).map_err(cannot_read(path))
 }
 
 /// Reads a binary file.
 pub(crate) fn read_bytes(path: &Path) -> Result<Vec<u8>, CliError> {
-    fs::read(path)
-        .map_err(|error| CliError::Failed(format!("cannot read {}: {error}", folder::absolute(path).display())))
+    text::read_bytes(path, text::FILE_MAX_BYTES).map_err(cannot_read(path))
+}
+
+/// Like [`read`], for a file that grows with the ledger.
+pub(crate) fn read_large(path: &Path) -> Result<String, CliError> {
+    text::decode(&read_large_bytes(path)?).map_err(cannot_read(path))
+}
+
+/// Like [`read_bytes`], for a file that grows with the ledger.
+pub(crate) fn read_large_bytes(path: &Path) -> Result<Vec<u8>, CliError> {
+    text::read_bytes(path, text::LEDGER_FILE_MAX_BYTES).map_err(cannot_read(path))
+}
+
+fn cannot_read(path: &Path) -> impl FnOnce(io::Error) -> CliError {
+    move |error| CliError::Failed(format!("cannot read {}: {error}", folder::absolute(path).display()))
 }
 
 /// Reads a JSON file. `what` describes the expected content in the error message.
 pub(crate) fn read_json<T: DeserializeOwned>(path: &Path, what: &str) -> Result<T, CliError> {
+    parse_json(&read(path)?, path, what)
+}
+
+/// Like [`read_json`], for text that was already read from `path`.
+pub(crate) fn parse_json<T: DeserializeOwned>(text: &str, path: &Path, what: &str) -> Result<T, CliError> {
     let wrong = |error| CliError::Failed(format!("{} is not {what}: {error}", folder::absolute(path).display()));
-    serde_json::from_str(&read(path)?).map_err(wrong)
+    serde_json::from_str(text).map_err(wrong)
 }
 
 /// Writes a file that must not exist yet, atomically.

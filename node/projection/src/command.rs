@@ -8,6 +8,7 @@ use std::time::Duration;
 use bizra_monitoring::{LogFormat, logging};
 use bizra_proto::ceremony::{Genesis, genesis_hash};
 use bizra_proto::port::on_this_host;
+use bizra_proto::text;
 use bizra_simplex::types::Digest;
 use clap::{Args, Parser, Subcommand};
 use tonic::transport::Server;
@@ -201,7 +202,8 @@ impl ChainArgs {
     /// Reads the genesis and builds the block source.
     fn source(&self) -> Result<(Genesis, Source), String> {
         let path = self.genesis.display();
-        let file = std::fs::read(&self.genesis).map_err(|error| format!("cannot read {path}: {error}"))?;
+        let file = text::read_bytes(&self.genesis, text::LEDGER_FILE_MAX_BYTES)
+            .map_err(|error| format!("cannot read {path}: {error}"))?;
         let genesis = Genesis::parse(&file).map_err(|error| format!("{path}: {error}"))?;
 
         let source = Source {

@@ -104,7 +104,8 @@ pub async fn join(
     let invalid = |why: &dyn std::fmt::Display| CommandError::Refused(format!("cannot use {}: {why}", path.display()));
 
     // The hash covers the exact bytes, so this file is not normalized.
-    let file = std::fs::read_to_string(path).map_err(|error| invalid(&error))?;
+    let file = text::read_bytes(path, text::LEDGER_FILE_MAX_BYTES).map_err(|error| invalid(&error))?;
+    let file = String::from_utf8(file).map_err(|error| invalid(&error))?;
     let joint = GenesisFile::parse(file.as_bytes()).map_err(|error| invalid(&error))?;
     let chain_id = &network.spec.chain_id;
     let hash = genesis::hash(&file);

@@ -103,7 +103,8 @@ pub async fn import(
         CommandError::Refused(format!("cannot use {}: {error}; `bizra-node backup fetch` writes it", path.display()))
     };
     // The hash covers the exact bytes, so this file is not normalized.
-    let file = std::fs::read_to_string(&path).map_err(|error| invalid(&error))?;
+    let file = text::read_bytes(&path, text::LEDGER_FILE_MAX_BYTES).map_err(|error| invalid(&error))?;
+    let file = String::from_utf8(file).map_err(|error| invalid(&error))?;
     let parsed = Genesis::parse(file.as_bytes()).map_err(|error| invalid(&error))?;
 
     let first = parsed.validators.first().map_or_default(|validator| validator.name.as_str());

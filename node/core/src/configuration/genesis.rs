@@ -5,6 +5,7 @@ use std::path::Path;
 
 use bizra_proto::ceremony::{Genesis, GenesisFile, decode_hex, genesis_hash};
 use bizra_proto::policy::Policy;
+use bizra_proto::text;
 use bizra_simplex::Block;
 use bizra_simplex::types::{Digest, Power, ValidatorIndex};
 
@@ -47,8 +48,8 @@ impl LoadedGenesis {
     /// Like [`Self::load`], and also returns the bytes of the file.
     pub fn load_with_bytes(path: &Path) -> Result<(Self, Vec<u8>), ConfigurationError> {
         let path = &folder::absolute(path);
-        let file =
-            fs::read(path).map_err(|source| ConfigurationError::GenesisUnreadable { path: path.to_owned(), source })?;
+        let file = text::read_bytes(path, text::LEDGER_FILE_MAX_BYTES)
+            .map_err(|source| ConfigurationError::GenesisUnreadable { path: path.to_owned(), source })?;
         let genesis =
             Self::parse(&file).map_err(|source| ConfigurationError::Genesis { path: path.to_owned(), source });
         Ok((genesis?, file))

@@ -1,13 +1,13 @@
 //! The light client's trusted state, and the file that stores it between runs.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use bizra_chain::codec::{Reader, Write as _};
 use bizra_chain::light::{LightError, TrustedEpoch};
 use bizra_chain::{Member, PublicKey};
 use bizra_proto::ceremony::decode_hex;
+use bizra_proto::text::{FILE_MAX_BYTES, read_bytes};
 use bizra_simplex::Reputation;
 use bizra_simplex::types::{Digest, Power};
 use serde::{Deserialize, Serialize};
@@ -142,7 +142,7 @@ impl Trust {
 
     /// Reads the file; `None` if there is none yet.
     pub fn load(path: &Path, genesis: &LoadedGenesis) -> Result<Option<Self>, TrustError> {
-        let text = match fs::read(path) {
+        let text = match read_bytes(path, FILE_MAX_BYTES) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(io("read", path)(error)),
@@ -227,6 +227,8 @@ mod tests {
     use bizra_proto::parameters::Parameters;
     use bizra_simplex::types::{Epoch, Height};
     use bizra_simplex::{Block, Boundary, Checkpoint, Version};
+
+    use std::fs;
 
     use super::*;
 

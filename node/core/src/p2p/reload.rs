@@ -26,8 +26,9 @@ pub(super) async fn follow(
         }
         // Compare contents instead of timestamps: a ConfigMap mount swaps symlinks, and the file is only a few
         // kilobytes.
-        let read = tokio::fs::read(&follower.file).await;
-        if follower.reload_from(read.and_then(|bytes| text::decode(&bytes))) {
+        let file = follower.file.clone();
+        let read = tokio::task::spawn_blocking(move || text::read(&file)).await;
+        if follower.reload_from(read.unwrap_or_else(|error| Err(error.into()))) {
             wanted.send_replace(follower.configuration.peers.clone());
             active.send_replace(follower.configuration.clone());
         }

@@ -15,6 +15,7 @@ mod devnet;
 mod early_epochs;
 mod exclusive;
 mod fence;
+mod file_sizes;
 mod health;
 mod history;
 mod integrations;

@@ -121,6 +121,8 @@ fn a_copy_of_a_paid_file_without_its_batch_causes_a_question() {
     let (succeeded, screen) = on_terminal(&terminal, &format!("exec $NODE {pay_copy}"), "n");
     assert!(!succeeded && screen.contains("PAID AGAIN") && screen.contains("Continue? [y/N]"), "{screen}");
     exits(&terminal, &PAY.replace("may.csv", "may.result.csv"), 1, "it is the result of a payout");
+    terminal.save("empty.csv", "");
+    exits(&terminal, &PAY.replace("may.csv", "empty.csv"), 1, "it is empty");
     assert_eq!(balances(&terminal), [2550, 200, 300]);
 
     let [_, warnings] = terminal.run(&format!("{pay_copy} --batch 2027-06"), true);

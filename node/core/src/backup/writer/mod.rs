@@ -343,7 +343,7 @@ impl Writer {
     /// Uploads the file with the encrypted seed, if it exists and differs from `stored`.
     async fn upload_owner_seed(&self, bucket: &Bucket, stored: &mut Option<Bytes>) -> Result<(), BackupError> {
         let Some(file) = &self.setup.owner_seed else { return Ok(()) };
-        let seed = match std::fs::read(file) {
+        let seed = match bizra_proto::text::read_bytes(file, bizra_proto::text::FILE_MAX_BYTES) {
             Ok(seed) => Bytes::from(seed),
             Err(error) if error.kind() == ErrorKind::NotFound => Bytes::new(),
             Err(error) => {

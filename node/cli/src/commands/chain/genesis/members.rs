@@ -12,7 +12,8 @@ use crate::termination::CliError;
 
 fn read(path: &Path, chain_id: &str) -> Result<GenesisFile, CliError> {
     let failed = |what: String| CliError::Failed(format!("--member {}: {what}", folder::absolute(path).display()));
-    let member: GenesisFile = files::read_json(path, "a member file of `kubectl bizra export-member` or `genesis`")?;
+    let what = "a member file of `kubectl bizra export-member` or `genesis`";
+    let member: GenesisFile = files::parse_json(&files::read_large(path)?, path, what)?;
     member.check().map_err(|error| failed(error.to_string()))?;
     if member.genesis.chain_id != chain_id {
         return Err(failed(format!("it is for chain {}, not {chain_id}", member.genesis.chain_id)));

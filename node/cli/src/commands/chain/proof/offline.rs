@@ -76,7 +76,7 @@ pub struct OfflineArgs {
 }
 
 fn genesis_validators(path: &Path) -> Result<Validators, CliError> {
-    Validators::from_genesis(&files::read_bytes(path)?).map_err(|error| in_file(path, &error))
+    Validators::from_genesis(&files::read_large_bytes(path)?).map_err(|error| in_file(path, &error))
 }
 
 fn trusted_validators(list: Option<&Path>, genesis: Option<PathBuf>) -> Result<Validators, CliError> {
@@ -129,7 +129,7 @@ impl OfflineArgs {
     /// Verifies a receipt, and prints what it proves.
     pub(super) fn check(&self, file: &Path, genesis: Option<PathBuf>, output: OutputArgs) -> Result<(), CliError> {
         let trusted = trusted_validators(self.validators.as_deref(), genesis)?;
-        let links = self.links.as_deref().map(files::read).transpose()?.unwrap_or_default();
+        let links = self.links.as_deref().map(files::read_large).transpose()?.unwrap_or_default();
         let verified = OfflineReceipt::parse(&files::read(file)?).and_then(|read| read.verify(&trusted, links.lines()));
         let VerifiedReceipt { receipt, epoch } =
             verified.map_err(|error| in_file(file, &format_args!("{}: {error}", error.reason())))?;

@@ -216,7 +216,7 @@ impl RunArgs {
 
     /// Returns a client for each target.
     async fn connect(&self) -> Result<Vec<Client>, CliError> {
-        let tokens = self.tokens.as_deref().map(std::fs::read_to_string).transpose().map_err(CliError::failed)?;
+        let tokens = self.tokens.as_deref().map(crate::files::read_large).transpose()?;
         let mut tokens = tokens.iter().flat_map(|text| text.lines()).cycle();
         let mut clients = Vec::with_capacity(self.targets.len());
         for target in &self.targets {

@@ -61,6 +61,12 @@ pub(super) struct Input {
 
 pub(super) fn read(bytes: &[u8], currency: &Currency, format: &FormatArgs) -> Result<Input, Vec<String>> {
     let text = sheet::decode(bytes, format.encoding).map_err(|problem| vec![problem])?;
+    if text.trim().is_empty() {
+        return Err(vec![
+            "it is empty; write the header id,recipient,amount,reference and a row for each payment".to_owned(),
+        ]);
+    }
+
     let no_header =
         || vec!["it has no header; begin with the row id,recipient,amount,reference, or pass --column".to_owned()];
     let sheet = Sheet::find(&text, |line| format.columns.is_header(line)).ok_or_else(no_header)?;

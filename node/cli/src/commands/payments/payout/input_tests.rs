@@ -128,7 +128,8 @@ fn a_row_is_never_dropped_or_repeated_silently() {
 #[test]
 fn the_header_must_be_complete_and_agree_with_the_asset() {
     for (text, cause) in [
-        ("", "no header"),
+        ("", "is empty"),
+        ("\u{feff}\r\n", "is empty"),
         ("1,@,1.00", "no header"),
         ("id,to,amount", "no payments"),
         ("to,amount\n@,1.00", "no column \"id\""),

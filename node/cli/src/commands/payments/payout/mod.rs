@@ -18,7 +18,7 @@ mod summary;
 mod vocabulary;
 
 use std::fs::{File, TryLockError};
-use std::io::Read as _;
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use bizra_client::{Asset, Client, Store, Wallet, v1};
@@ -173,11 +173,10 @@ impl PayoutCommand {
             return Err(fail(&"another payout is using it; wait for that one to end, or stop it with Ctrl-C"));
         }
 
-        let mut bytes = Vec::new();
-        (&file).take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes).map_err(|error| fail(&error))?;
-        if bytes.len() as u64 > FILE_MAX_BYTES {
-            return Err(fail(&format_args!("it exceeds {} MiB; split it", FILE_MAX_BYTES >> 20)));
-        }
+        let bytes = bizra_proto::text::read_open(&file, FILE_MAX_BYTES).map_err(|error| match error.kind() {
+            ErrorKind::FileTooLarge => fail(&format_args!("it exceeds {} MiB; split it", FILE_MAX_BYTES >> 20)),
+            _ => fail(&error),
+        })?;
         Ok((file, bytes))
     }
 

@@ -71,7 +71,8 @@ impl ResultFile {
         let earlier = match fs::symlink_metadata(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             Ok(file) if !file.is_file() => return Err(taken("is not a regular file")),
-            _ => parse(&files::read_bytes(&path)?).ok_or_else(|| taken("exists, and is not the result of a payout"))?,
+            _ => parse(&files::read_large_bytes(&path)?)
+                .ok_or_else(|| taken("exists, and is not the result of a payout"))?,
         };
         Ok(Self { path, earlier })
     }
@@ -160,7 +161,7 @@ fn parse(bytes: &[u8]) -> Option<Vec<Earlier>> {
 }
 
 pub(super) fn is_result(bytes: &[u8]) -> bool {
-    parse(bytes).is_some()
+    !bytes.is_empty() && parse(bytes).is_some()
 }
 
 fn render(plan: &Plan, run: &str, progress: Progress) -> io::Result<Vec<u8>> {
