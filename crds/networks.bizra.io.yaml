@@ -1268,8 +1268,7 @@ spec:
                 - owner
                 x-kubernetes-list-type: map
               minimumFee:
-                default: '0'
-                description: Lowest fee that a transaction must pay, in base units, as a decimal string of at most 18 digits. The validator operations and votes of members and approved owners are exempt. It takes effect in the same way as `admission`.
+                description: Lowest fee that a transaction must pay, in base units, as a decimal string of at most 18 digits. The validator operations and votes of members and approved owners are exempt. It takes effect in the same way as `admission`. If unset, a new chain gets a minimum fee of 1, and a running chain keeps the one that it has.
                 maxLength: 18
                 minLength: 1
                 pattern: ^(0|[1-9][0-9]*)$

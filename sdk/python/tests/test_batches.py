@@ -71,7 +71,7 @@ def test_a_signer_keeps_its_concurrency_and_fails_only_its_own_request(client, s
         time.sleep(0.03)
         counts.append(len(active))
         active.remove(message)
-        return b"" if message.endswith(b"memo 5") else signer.sign(message)
+        return b"" if b"memo 5" in message else signer.sign(message)
 
     with Wallet(client, Signer(signer.address, sign, concurrency=concurrency)) as wallet:
         calls = [wallet.pay_async(recipient, 1, memo=f"memo {i}") for i in range(20)]

@@ -138,7 +138,7 @@ async fn mints_swaps_and_sponsored_payments_are_applied_once() {
         assert!(matches!(wallet.execute(Request::new("swap", [mint.clone()])).await, Err(PayError::IdInUse(_))));
 
         let alone = setup.stored(&customer).await.open().await.unwrap();
-        assert_eq!(reason(alone.pay(purchase("unsponsored")).await), "UnknownSender");
+        assert_eq!(reason(alone.pay(purchase("unsponsored")).await), "InsufficientBalance");
         let sponsored = setup.stored(&customer).await.sponsor(bank, [setup.signer.clone()]).open().await.unwrap();
         assert_eq!(
             sponsored.pay(purchase("sponsored")).await.unwrap(),
