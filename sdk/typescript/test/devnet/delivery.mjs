@@ -41,8 +41,9 @@ function retryTests({ url, client, bank, newAccount }, server) {
     },
 
     async 'after ExpiryTooFar or FeeTooLow, a payment is signed again with the same nonce'(t) {
-      // Only format 1 has a limit on the expiry height.
-      for (const lie of [{ finalizedHeight: 10 ** 9, protocolVersion: 4 }, { policy: { minimumFee: '0' } }]) {
+      for (const wrong of [{ finalizedHeight: 10 ** 9 }, { policy: { minimumFee: '0' } }]) {
+        // Later versions have no limit on the expiry height, and a default fee of at least 1.
+        const lie = { ...wrong, protocolVersion: 4 };
         const { open, to, journal, received } = await newAccount();
         const wallet = await open(await proxy(t, url, async ({ path, forward }) => {
           if (path === '/v1/chain' && journal.entries.length === 0) return changed(await forward(), lie);

@@ -243,7 +243,6 @@ struct PlainPayment {
     balance: u64,
     fee: u64,
     recipient: Address,
-    amount: u64,
 }
 
 impl PlainPayment {
@@ -304,12 +303,12 @@ fn a_plain_payment_has_the_same_result_as_a_transfer_and_as_an_action() {
         let (protocol, minimum_fee, entry_price, entries_max) = ledger;
         let policy = Policy { minimum_fee, ..Policy::default() };
         let capacity = Capacity::new(entry_price, entries_max, AssetCreators::Anyone).unwrap();
-        let payment = PlainPayment { protocol, policy, capacity, balance, fee, recipient, amount };
+        let payment = PlainPayment { protocol, policy, capacity, balance, fee, recipient };
 
         let as_transfer = payment.execute(|recipient| StepAction::Transfer { recipient, amount });
         let as_action =
             payment.execute(|_| StepAction::Atomic(ISSUER, vec![pay(AssetId::COIN, ISSUER, recipient, amount)]));
-        assert_eq!(as_transfer, as_action, "{payment:?}");
+        assert_eq!(as_transfer, as_action, "{amount} in {payment:?}");
         verdicts.push(as_transfer.0);
     }
 
