@@ -12,9 +12,9 @@
 
 build_payers() {
     local libraries
-    libraries=$(dirname "$node")/deps
+    mapfile -t libraries < <(find "${CARGO_BUILD_BUILD_DIR:-$(dirname "$node")}" '(' -name '*.rlib' -o -name '*.so' ')' -printf '-L%h\n' | sort -u)
     # Runs in the checkout, which selects the toolchain that built the libraries.
-    (cd "$checkout" && rustc --edition 2024 -o "$work/payer" "$here/payers/payer.rs" -L "$libraries" \
+    (cd "$checkout" && rustc --edition 2024 -o "$work/payer" "$here/payers/payer.rs" "${libraries[@]}" \
         --extern bizra_client --extern bizra_transaction --extern tokio)
     python_path=$("$checkout/sdk/python/test.sh" environment)
     (cd "$checkout/sdk/typescript" && { [[ -d node_modules ]] || npm ci; } && npm run pretest)
@@ -81,7 +81,7 @@ record_journals() {
 record_offline_files() {
     mkdir -p expected
     "$node" proof export "$swap" >receipt.json
-    "$node" proof validators --genesis genesis.json >validators.json
+    "$node" proof validators --genesis genesis.json --trust-period 86400 >validators.json
     "$node" proof links >links.txt
     "$node" proof check --offline receipt.json --genesis genesis.json --output json >expected/receipt.json
     "$node" asset mint 1 --to "$other" --amount 250 --from "$minter" --signer={"$first","$second"} --prepare mint.bin

@@ -8,7 +8,7 @@
 #
 # From b9989e2c on, pass CHECKOUT: a clone of that version, in which `cargo build --release -p bizra-node` has built
 # NODE. The archive then also has the files that features.sh lists, and from d0957b77 on, those that stores.sh lists.
-# These steps need jq, npm and sqlite3.
+# These steps need jq, npm and sqlite3. From 8b004527 on, the chain has an early cut-off.
 #
 # BIZRA_POSTGRES is the directory of PostgreSQL's binaries.
 set -euo pipefail
@@ -60,6 +60,16 @@ answer() {
     curl --silent --show-error --fail "http://127.0.0.1:27902$1"
     comma=,
 }
+# latest_set FIELD: prints a number of the latest validator set.
+latest_set() { curl --silent --show-error --fail http://127.0.0.1:27902/v1/validator-sets/latest | sed "s/.*\"$1\":\([0-9]*\).*/\1/"; }
+# Raises the validator's power until that ends an epoch early.
+record_early_cutoff() {
+    until (($(latest_set cutoff) % era_blocks != 0)); do
+        submit stake reserve 1000
+        load 10 60
+    done
+    early_epoch=$(latest_set epoch)
+}
 start_postgres() {
     [[ $(id -u) -ne 0 ]] || chown 65534 "$database"
     postgres initdb --username bizra --auth trust --encoding UTF8 --locale C
@@ -86,13 +96,19 @@ files=(genesis.json owner.key v0/{database,signer,snapshots})
 # Payouts, wallet stores and capacity votes came with the same release.
 has_stores=
 if [[ -n $checkout ]] && "$node" payout --help &>/dev/null; then has_stores=1; fi
+# An early cut-off needs a longer era, and a validator whose power can change by less than a third.
+has_early_cutoffs=
+era_blocks=32
+power=1
+if [[ $("$node" genesis --help) == *'Blocks per era'* ]]; then has_early_cutoffs=1 era_blocks=64 power=100; fi
 [[ -z $checkout ]] || build_payers
 [[ -z $projection ]] || start_postgres
 
 owner=$("$node" keygen --out owner.key)
 other=$("$node" keygen --out other.key)
 "$node" init-key --data-dir v0 --chain-id devnet --node-name v0 --volume-id devnet-v0 >v0.json
-"$node" genesis --chain-id devnet --validator v0.json:1 --owner "v0:$owner" --account "$owner:1000000" --epoch-blocks 32 --out genesis.json
+"$node" genesis --chain-id devnet --validator v0.json:$power --owner "v0:$owner" --account "$owner:1000000" \
+    --epoch-blocks $era_blocks --out genesis.json
 
 start
 submit tx send --to "$other" --amount 1000 --memo 'Miete für März · 家賃 🏠'
@@ -114,6 +130,7 @@ load 300 20000
 submit tx send --to "$other" --amount 7 --memo 'after the restart'
 submit stake release 9999
 [[ -z $checkout ]] || record_journals
+[[ -z $has_early_cutoffs ]] || record_early_cutoff
 load 60 60
 height=$(curl --silent --show-error --fail http://127.0.0.1:27902/v1/chain | sed 's/.*"finalizedHeight":\([0-9]*\).*/\1/')
 {
@@ -122,7 +139,8 @@ height=$(curl --silent --show-error --fail http://127.0.0.1:27902/v1/chain | sed
     answer "/v1/accounts/$other?height=$height"
     answer "/v1/validators/$owner?height=$height"
     [[ -z $has_stores ]] || answer_pending_vote
-    answer "/v1/validator-sets/$((height / 32))"
+    [[ -z $has_early_cutoffs ]] || answer "/v1/validator-sets/$early_epoch"
+    answer "/v1/validator-sets/$(latest_set epoch)"
     answer "/v1/checkpoints/$((height / 32 * 32))"
     answer "/v1/blocks/$height"
     for query in "${queries[@]}"; do answer "$query?height=$height"; done
