@@ -75,6 +75,7 @@ mod keys;
 mod leaders;
 mod ledger;
 mod links;
+mod lost_blocks;
 pub mod model;
 mod network;
 mod node;

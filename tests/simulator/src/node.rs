@@ -6,7 +6,7 @@ use bizra_chain::Restarts;
 use bizra_driver::signing_record::{Binding, Moment, RecordError, SigningRecord};
 use bizra_driver::{Driver, Fence, Halt, Input, Output, Settings, Verification, Versions};
 use bizra_simplex::types::{Digest, Epoch, Height, Millis};
-use bizra_simplex::{Block, Protocol, Timing, Vote};
+use bizra_simplex::{Block, Protocol, Timing, Vote, VoteKind};
 
 use crate::adversary::Adversary;
 use crate::disk::SimulatedDisk;
@@ -63,6 +63,8 @@ pub(crate) struct Node {
     pub(crate) dies_sending: bool,
     /// Votes up to this view depend on a database that was lost.
     excused: Moment,
+    /// The finalize votes among them whose blocks the database still lacks (S7).
+    lost_votes: Vec<Vote>,
 }
 
 impl Node {
@@ -113,6 +115,7 @@ impl Node {
             examined: None,
             dies_sending: false,
             excused: Moment::default(),
+            lost_votes: Vec::new(),
         }
     }
 
@@ -172,6 +175,13 @@ impl Node {
         self.disk.with(|store| store.unfounded(&self.record_of(store).ok()?, self.excused))
     }
 
+    /// Returns true while the database lacks a block that the key voted to finalize before the database was lost. It
+    /// is never true for a node that has lost none.
+    pub(crate) fn lacks_voted_blocks(&mut self) -> bool {
+        self.lost_votes.retain(|vote| !self.disk.with(|store| store.explains(vote)));
+        !self.lost_votes.is_empty()
+    }
+
     /// Returns the latest epoch and view in the signing record of the volume's copy.
     pub(crate) fn copied_until(&self) -> Option<Moment> {
         self.disk.with_copy(|store| self.record_of(store).ok().map(|record| record.latest()))?
@@ -193,6 +203,8 @@ impl Node {
         self.snapshots = None;
         self.examined = None;
         let record = self.votes.then(|| self.disk.with(|store| self.record_of(store))).transpose()?;
+        let votes = record.iter().flat_map(SigningRecord::votes).filter(|vote| vote.kind == VoteKind::Finalize);
+        self.lost_votes = votes.filter(|vote| (vote.epoch, vote.view) <= self.excused).copied().collect();
         let (settings, disk, keys) = (self.settings.clone(), self.disk.clone(), self.keys.clone());
         let (clock, wall) = (Millis(self.clock(now)), self.wall(now));
         let (driver, output) = Driver::start(settings, disk, keys, record, clock, wall)?;

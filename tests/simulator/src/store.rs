@@ -285,6 +285,16 @@ impl Store {
             })
     }
 
+    /// Returns true if the database has a certificate for the block of a finalize vote, or a later finalization.
+    pub(crate) fn explains(&self, vote: &Vote) -> bool {
+        let last = &self.anchor.block;
+        let finalized_view = if last.boundary.is_some() { View(u64::MAX) } else { self.anchor.view };
+        let is_certified = [VoteKind::Notarize, VoteKind::Finalize].into_iter().any(|kind| {
+            self.certificates.get(&(vote.view, kind)).is_some_and(|held| held.vote == Vote { kind, ..*vote })
+        });
+        (vote.epoch, vote.view) <= (last.epoch, finalized_view) || is_certified
+    }
+
     /// Returns the epoch and view of the highest stored vote of a key.
     pub(crate) fn highest_vote(&self, key: PublicKey) -> Option<Vote> {
         self.highest_votes.get(&key).map(|signed| signed.vote)

@@ -518,6 +518,7 @@ impl World {
             Ok(output) => {
                 if honest {
                     self.check_stages(node);
+                    self.check_lost_blocks(node, &output);
                 }
                 let slow = self.now < self.nodes[node].slow_until;
                 let longest = if slow { self.nodes[node].slow_milliseconds } else { 2 };

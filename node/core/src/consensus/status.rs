@@ -29,6 +29,7 @@ pub(super) fn observe(
         executed: driver.executed().0,
         network_height: driver.network_height().max(restart_height).0,
         knows_network: driver.knows_network(),
+        is_behind_record: driver.is_behind_record(),
         reports: driver.validator_reports().into_iter().chain(own).map(|(height, power)| (height.0, power)).collect(),
         total_power: config.validators.total().0,
         is_downloading_snapshot: snapshot.is_some_and(Progress::is_downloading),
@@ -88,6 +89,7 @@ pub(super) fn publish(
 
         status.set_sync_state(assessment.sync_state);
         status.set_freshness(assessment.freshness);
+        status.behind_signing_record = driver.is_behind_record();
         status.snapshot = snapshot.map(|Progress { epoch, height, chunks, chunks_total }| SnapshotProgress {
             height,
             chunks,

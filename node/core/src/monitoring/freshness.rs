@@ -32,6 +32,8 @@ pub(crate) struct Observation {
     /// The driver's network height, and whether enough peers have recently reported for it.
     pub(crate) network_height: u64,
     pub(crate) knows_network: bool,
+    /// The signing record proves that the node lacks blocks (S7).
+    pub(crate) is_behind_record: bool,
     /// The recent height and the power of each validator, including this node.
     pub(crate) reports: Vec<(u64, u64)>,
     pub(crate) total_power: u64,
@@ -58,7 +60,8 @@ pub(crate) struct FreshnessTracker {
 impl FreshnessTracker {
     pub(crate) fn assess(&mut self, seen: Observation, now: Instant) -> Assessment {
         let is_recent = |since| now.saturating_duration_since(since) < TOLERANCE;
-        let lacks = |height: u64| seen.is_downloading_snapshot || height.saturating_sub(seen.executed) > IN_SYNC_BLOCKS;
+        let lacks_blocks = seen.is_behind_record || seen.is_downloading_snapshot;
+        let lacks = |height: u64| lacks_blocks || height.saturating_sub(seen.executed) > IN_SYNC_BLOCKS;
         let network_height = seen.network_height.max(seen.signals.heartbeat_height);
 
         // The lowest height that more than a third of the power does not exceed.
@@ -71,13 +74,14 @@ impl FreshnessTracker {
         // The target falls when further reports outweigh a false one.
         self.awaited.take_if(|(height, _)| target.min(*height) <= seen.executed);
         let is_overdue = target > seen.executed && !is_recent(self.awaited.get_or_insert((target, now)).1);
-        let is_starting = self.freshness == Freshness::Unspecified && !seen.knows_network && !is_overdue;
+        let is_outdated = is_overdue || seen.is_behind_record;
+        let is_starting = self.freshness == Freshness::Unspecified && !seen.knows_network && !is_outdated;
 
         self.freshness = match () {
             () if is_starting => Freshness::Unspecified,
             () if !has_source => Freshness::Unconfirmed,
             () if !lacks(target) => Freshness::Current,
-            () if !is_overdue && !is_stale(self.freshness) => self.freshness,
+            () if !is_outdated && !is_stale(self.freshness) => self.freshness,
             () if lacks(network_height) => Freshness::Behind,
             () => Freshness::Unconfirmed,
         };

@@ -36,6 +36,17 @@ fn a_node_that_loses_its_peers_is_stale_until_it_has_caught_up() {
     assert_eq!(at(23, validator(50, &[51, 51])), (Current, InSync));
 }
 
+/// S7.
+#[test]
+fn a_node_that_is_behind_its_signing_record_is_stale_whatever_its_peers_report() {
+    let reset = |others| Observation { is_behind_record: true, ..validator(0, others) };
+    assert_eq!(tracker(Instant::now())(0, reset(&[])), (Unconfirmed, CatchingUp));
+
+    let mut at = tracker(Instant::now());
+    assert_eq!(at(0, reset(&[0, 0, 0])), (Behind, CatchingUp));
+    assert_eq!(at(1, validator(50, &[50, 50, 50])), (Current, InSync));
+}
+
 #[test]
 fn heartbeats_show_that_a_node_with_outdated_reports_is_behind() {
     let mut at = tracker(Instant::now());

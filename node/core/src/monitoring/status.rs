@@ -202,6 +202,11 @@ fn sync_fault(status: &NodeStatus) -> String {
         (SyncState::CatchingUp, Some(SnapshotProgress { height, chunks, chunks_total, .. })) => {
             format!("fetching the snapshot at height {height}: {chunks} of {chunks_total} chunks")
         }
+        _ if status.behind_signing_record && status.network_height <= status.finalized_height => format!(
+            "the database is behind the signing record: this key has voted for blocks above height {}, and too few \
+             peers report them; connect a node that has them, or follow docs/runbooks/database-corrupt.md",
+            status.finalized_height
+        ),
         _ if status.freshness() == Freshness::Unconfirmed => format!(
             "cannot confirm that height {} is current: too few validators reach this node, or no upstream peer is \
              current; check the peers and the connections from them",

@@ -76,6 +76,13 @@ impl CatchUp {
         self.reports.insert(node, Report { height, arrived: now, is_lagging, delayed_until });
     }
 
+    /// A peer that sends queries but no longer reports its height is rebuilding its database (S7), so it lags.
+    pub(crate) fn note_query(&mut self, now: Millis, node: NodeIndex) {
+        if let Some(report) = self.reports.get_mut(&node) {
+            report.is_lagging |= !report.counts(now);
+        }
+    }
+
     pub(crate) fn remove_peer(&mut self, node: NodeIndex) {
         self.reports.remove(&node);
     }

@@ -30,6 +30,7 @@ use crate::data::BatchStore;
 use crate::epochs::{self, NextEpochBuffer, Rosters};
 use crate::execution::{Executable, Execution};
 use crate::forwarding::Forwarding;
+use crate::lost_blocks::LostBlocks;
 use crate::origin_queues::Reminder;
 use crate::pacing::{LoadInputs, Pacing};
 use crate::peers::HintWindow;
@@ -226,6 +227,7 @@ pub struct Driver<D, K> {
     pub(crate) rosters: Rosters,
     pub(crate) turn: Turn,
     pub(crate) signer: Signer,
+    pub(crate) lost_blocks: LostBlocks,
     pub(crate) catch_up: CatchUp,
     pub(crate) requests: Requests,
     pub(crate) execution: Execution,
@@ -272,6 +274,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let protocol = epochs::protocol(epoch, &disk, &settings)?;
         let core = epochs::core(start, roster, &settings, protocol, record.as_ref(), recovered.records);
 
+        let lost_blocks = LostBlocks::find(record.as_ref(), &settings.restarts, &core);
         let signer = Signer::new(record, settings.fence, core.config(), recovered.highest_votes, wall_milliseconds);
         let execution = Execution::recover(&disk, recovered.executed, queue)?;
         let mut driver = Self {
@@ -283,6 +286,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             rosters,
             turn: Turn::new(),
             signer,
+            lost_blocks,
             catch_up: CatchUp::new(now),
             requests: Requests::new(),
             execution,
@@ -368,6 +372,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             }
         }
 
+        self.lost_blocks.forget_recovered(&self.core);
         self.execution.unload(&mut self.data);
         self.notify_leader();
         self.timers();

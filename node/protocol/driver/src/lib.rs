@@ -76,6 +76,8 @@
 //!   reported the highest vote of this node's key. A fenced node ([`Fence`]) sends no such request and signs nothing;
 //!   lifting the fence counts as a startup. The highest votes of other keys are persisted with the next write, and
 //!   within one second.
+//! * **S7** (`lost_blocks`) While the record has a finalize vote that the database does not explain, the node reports no
+//!   height, and fetches blocks from any peer that has them ([`Driver::is_behind_record`]).
 //!
 //! ## Bounds (R4)
 //!
@@ -108,6 +110,7 @@ mod execution;
 mod forwarding;
 #[cfg(test)]
 mod golden;
+mod lost_blocks;
 mod origin_queues;
 mod own_votes;
 mod pacing;

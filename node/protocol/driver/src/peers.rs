@@ -126,7 +126,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.catch_up.note_height(self.now, from, height, own);
 
         let is_behind = self.network_height().0 > own.0 + STATUS_GAP;
-        if is_behind || (height > own && self.precedes_restart(own)) {
+        if is_behind || (height > own && self.knows_later_blocks(own)) {
             self.catch_up.want_range(self.now);
         }
     }
@@ -173,7 +173,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// S5: a node responds even while its own query is open, so that a restart of all nodes cannot deadlock.
     fn serve_highest_vote(&mut self, to: NodeIndex, key: PublicKey) {
         // The sender has just started, and should not sign before it knows the network's height.
-        self.turn.send(Destination::One(to), PeerMessage::Status(self.core.anchor().height()));
+        self.report_height(Destination::One(to));
+        self.catch_up.note_query(self.now, to);
 
         let highest = self.signer.highest_vote(key);
         self.turn.send(Destination::One(to), PeerMessage::HighestVote(key, highest));
@@ -304,7 +305,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             self.forward();
         }
         if self.catch_up.take_status(self.now, self.core.config().timing.resend_milliseconds) {
-            self.turn.send(Destination::All, PeerMessage::Status(self.core.anchor().height()));
+            self.report_height(Destination::All);
         }
     }
 

@@ -197,7 +197,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
 
         let own = self.core.anchor().height();
-        let is_behind = self.network_height() > own || self.precedes_restart(own);
+        let is_behind = self.network_height() > own || self.knows_later_blocks(own);
         self.catch_up.note_range_requested(now, is_behind);
 
         // Between two epochs, one range is fetched while the last blocks are executed. This saves a round trip for each

@@ -249,6 +249,8 @@ planted_bugs! {
     ClaimUnchecked = "claim_unchecked",
     /// S5: a validator signs before any peer has responded.
     ClaimNotAwaited = "claim_not_awaited",
+    /// S7: a validator whose database is behind its signing record reports its height.
+    RecordDisbelieved = "record_disbelieved",
     /// Retry rule: a node reports expiry before it looks for a receipt.
     ExpiryBeforeReceipt = "expiry_before_receipt",
     /// Retry rule: a node without the history takes a missing receipt as proof.

@@ -22,6 +22,7 @@ mod kill;
 mod late_files;
 mod late_member;
 mod light;
+mod lost_databases;
 mod mixed_releases;
 mod open_payments;
 mod operator;

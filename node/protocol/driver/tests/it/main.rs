@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
 mod boundaries;
+mod lost_blocks;
 mod own_votes;
 mod restart;
 mod scheduler;

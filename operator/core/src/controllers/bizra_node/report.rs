@@ -304,9 +304,14 @@ fn connected_peers(polled: &NodeStatus) -> i32 {
     i32::try_from(polled.peers.iter().filter(|peer| peer.connected).count()).unwrap_or(i32::MAX)
 }
 
-fn unconfirmed() -> Reason {
-    let message = "the node cannot confirm that it is current, because too few current validators reach it; check the \
-        Network's QuorumSafe and PeeringReady conditions, and the network policies";
+fn unconfirmed(polled: &NodeStatus) -> Reason {
+    let message = if polled.behind_signing_record {
+        "the node's database lacks blocks that its key has voted for, and too few validators that have them reach it \
+         (runbook database-corrupt)"
+    } else {
+        "the node cannot confirm that it is current, because too few current validators reach it; check the Network's \
+         QuorumSafe and PeeringReady conditions, and the network policies"
+    };
     Reason::new(Code::SyncUnconfirmed, message)
 }
 
@@ -319,7 +324,7 @@ fn set_synced(conditions: &mut Conditions<'_>, reported: &ReportedStatus) {
         ReportedStatus::Status(polled) => match polled.sync_state() {
             SyncState::InSync => (ConditionStatus::True, Reason::new(Code::InSync, "at the head of the chain")),
             _ if polled.unavailable_height > 0 => (ConditionStatus::False, history::unavailable(polled)),
-            _ if polled.freshness() == Freshness::Unconfirmed => (ConditionStatus::False, unconfirmed()),
+            _ if polled.freshness() == Freshness::Unconfirmed => (ConditionStatus::False, unconfirmed(polled)),
             SyncState::CatchingUp => {
                 (ConditionStatus::False, Reason::new(Code::CatchingUp, "fetching finalized blocks from peers"))
             }
@@ -460,7 +465,7 @@ fn reported_readiness(
 
     match polled.sync_state() {
         _ if polled.unavailable_height > 0 => (ConditionStatus::False, history::unavailable(polled)),
-        _ if polled.freshness() == Freshness::Unconfirmed => (ConditionStatus::False, unconfirmed()),
+        _ if polled.freshness() == Freshness::Unconfirmed => (ConditionStatus::False, unconfirmed(polled)),
         SyncState::Starting | SyncState::Unspecified => not_ready(Code::Starting, "the node is starting"),
         SyncState::CatchingUp => not_ready(Code::CatchingUp, "the node is fetching finalized blocks from its peers"),
         SyncState::InSync if polled.signing_state() == SigningState::Allowed && polled.total_power == 0 => not_ready(
