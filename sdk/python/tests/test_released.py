@@ -7,10 +7,10 @@ from bizra import Client, Signer, ValidatorList, Wallet, verify_receipt
 from conftest import RELEASED_CHAIN, run_devnet
 from postgres import execute
 
-with_stores = pytest.mark.parametrize("released", ["d0957b77"], indirect=True)
+with_stores = pytest.mark.parametrize("released", ["d0957b77", "8b004527"], indirect=True)
 
 
-@pytest.fixture(scope="module", params=["b9989e2c", "d0957b77"])
+@pytest.fixture(scope="module", params=["b9989e2c", "d0957b77", "8b004527"])
 def released(request, tmp_path_factory):
     yield from run_devnet(tmp_path_factory, "--validators 1", RELEASED_CHAIN.with_name(f"{request.param}.tar.gz"))
 

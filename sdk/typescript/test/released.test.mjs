@@ -13,7 +13,7 @@ import { assertCompletedOnce, startReleased, WITH_STORES } from './support/relea
 // The timeout only ends a test that hangs.
 const options = { timeout: 300_000 };
 
-for (const commit of ['b9989e2c', WITH_STORES]) {
+for (const commit of ['b9989e2c', ...WITH_STORES]) {
   test(`the files of release ${commit}`, options, async (t) => {
     const devnet = await startReleased(t, commit);
     const read = (name) => readFile(join(devnet.dir, name), 'utf8');
@@ -36,8 +36,10 @@ for (const commit of ['b9989e2c', WITH_STORES]) {
   });
 }
 
-test('the open payment of a released SQLite store is completed exactly once', options, async (t) => {
-  const devnet = await startReleased(t, WITH_STORES);
-  const storage = () => ({ store: openStore(join(devnet.dir, 'stores/typescript.db')) });
-  await assertCompletedOnce(devnet, 'stores/typescript-sqlite.key', storage);
-});
+for (const commit of WITH_STORES) {
+  test(`the open payment of a SQLite store of release ${commit} is completed exactly once`, options, async (t) => {
+    const devnet = await startReleased(t, commit);
+    const storage = () => ({ store: openStore(join(devnet.dir, 'stores/typescript.db')) });
+    await assertCompletedOnce(devnet, 'stores/typescript-sqlite.key', storage);
+  });
+}

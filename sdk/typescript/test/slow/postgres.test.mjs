@@ -61,10 +61,12 @@ test('PostgreSQL', { concurrency: true, timeout: 300_000 }, async (t) => {
   });
 });
 
-test('the open payment of a released PostgreSQL store is completed exactly once', { timeout: 300_000 }, async (t) => {
-  const devnet = await startReleased(t, WITH_STORES);
-  const { location } = await startPostgres(t);
-  await runSql(location, await readFile(join(devnet.dir, 'stores/postgres.sql'), 'utf8'));
+for (const commit of WITH_STORES) {
+  test(`the open payment of a PostgreSQL store of ${commit} is completed once`, { timeout: 300_000 }, async (t) => {
+    const devnet = await startReleased(t, commit);
+    const { location } = await startPostgres(t);
+    await runSql(location, await readFile(join(devnet.dir, 'stores/postgres.sql'), 'utf8'));
 
-  await assertCompletedOnce(devnet, 'stores/typescript-postgres.key', () => ({ store: openStore(location) }));
-});
+    await assertCompletedOnce(devnet, 'stores/typescript-postgres.key', () => ({ store: openStore(location) }));
+  });
+}

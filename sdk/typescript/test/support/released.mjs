@@ -8,8 +8,8 @@ import { readKeyFile } from '@bizra/sdk/node';
 
 import { startDevnet } from './devnet.mjs';
 
-/** The release whose archive has wallet stores. */
-export const WITH_STORES = 'd0957b77';
+/** The releases whose archives have wallet stores. */
+export const WITH_STORES = ['d0957b77', '8b004527'];
 
 /** Continues the chain of a release until the test ends. */
 export async function startReleased(t, commit) {

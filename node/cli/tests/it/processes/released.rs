@@ -1,5 +1,5 @@
 //! Opens the data of released versions with the current version. `node/core/tests/released/make.sh` records it, and
-//! `features.sh` and `stores.sh` beside it describe the files.
+//! `features.sh` and `stores.sh` beside it describe the files. `rules.sh` records the chains `protocol-*`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::process::Command;
 
 use bizra_node::configuration::PeeringConfiguration;
 use bizra_simplex::Protocol;
-use bizra_test_support::devnet::Service;
+use bizra_test_support::devnet::{self, Launcher, Service};
 use bizra_test_support::{HANG_TIMEOUT, repository};
 use rocksdb::{DB, IteratorMode, Options};
 use serde_json::{Map, Value};
@@ -18,9 +18,9 @@ use crate::common::process;
 use crate::common::waiting::wait;
 
 /// The releases with assets, account keys, backups, peering and SDKs.
-pub(super) const WITH_ASSETS: [&str; 2] = ["b9989e2c", WITH_STORES];
-/// The release with capacity votes, wallet stores and payouts.
-pub(super) const WITH_STORES: &str = "d0957b77";
+pub(super) const WITH_ASSETS: [&str; 3] = ["b9989e2c", "d0957b77", "8b004527"];
+/// The releases with capacity votes, wallet stores and payouts.
+pub(super) const WITH_STORES: [&str; 2] = ["d0957b77", "8b004527"];
 
 fn released(commit: &str, extension: &str) -> PathBuf {
     repository().join(format!("node/core/tests/released/{commit}.{extension}"))
@@ -44,11 +44,14 @@ fn assert_as_recorded(now: &Value, file: impl AsRef<Path>) {
     assert!(is_superset(now, &before), "{now}\nbefore: {before}");
 }
 
-fn assert_same_responses(devnet: &Devnet, commit: &str) {
-    let answers = fs::read_to_string(released(commit, "json")).unwrap();
-    let answers: Map<String, Value> = serde_json::from_str(&answers).unwrap();
-    for (path, before) in &answers {
-        let now = devnet.json(0, path).unwrap();
+/// Returns the recorded responses by path.
+fn responses(commit: &str) -> Map<String, Value> {
+    serde_json::from_slice(&fs::read(released(commit, "json")).unwrap()).unwrap()
+}
+
+fn assert_same_responses(devnet: &devnet::Devnet, commit: &str) {
+    for (path, before) in &responses(commit) {
+        let now = devnet.json(0, path).unwrap_or_else(|| panic!("{path}: {:?}", devnet.get(0, path)));
         assert!(is_superset(&now, before), "{path}: {now}\nbefore: {before}");
     }
 }
@@ -96,12 +99,59 @@ fn a_chain_with_assets_and_account_keys_verifies_gives_the_same_responses_and_co
 
 #[test]
 fn a_chain_with_a_capacity_vote_verifies_gives_the_same_responses_and_continues() {
-    open_and_continue(WITH_STORES);
+    open_and_continue("d0957b77");
+}
+
+#[test]
+fn a_chain_with_an_early_cutoff_verifies_gives_the_same_responses_and_continues() {
+    let is_early = |set: &Value| set["cutoff"].as_u64().is_some_and(|cutoff| !cutoff.is_multiple_of(64));
+    assert!(responses("8b004527").values().any(is_early));
+    open_and_continue("8b004527");
+}
+
+#[test]
+fn a_chain_with_the_rules_of_protocol_version_1_replays_to_the_same_roots() {
+    replay_rules(1, &["BadNonce", "Expired", "InsufficientBalance", "NameTaken", "StaleKeyProof", "AlreadyPunished"]);
+}
+
+#[test]
+fn a_chain_with_the_rules_of_protocol_version_4_replays_to_the_same_roots() {
+    replay_rules(4, &["FeeRequired", "UnbondingTooShort", "AlreadyPunished"]);
+}
+
+#[test]
+fn a_chain_with_the_rules_of_protocol_version_7_replays_to_the_same_roots() {
+    replay_rules(7, &["FeeRequired", "UnbondingTooShort", "AlreadyPunished"]);
+}
+
+/// Checks a chain of `rules.sh`, whose receipts must include these failures.
+fn replay_rules(version: u32, failures: &[&str]) {
+    let name = format!("protocol-{version}");
+    let recorded = responses(&name);
+    for failure in failures {
+        assert!(recorded.values().any(|receipt| receipt["failure"] == *failure), "the recording lacks {failure}");
+    }
+
+    let folder = unpack(&name);
+    replay_and_verify(folder.path());
+
+    // The recording has no quorum, so a full node serves its database.
+    let mut devnet = Launcher::of(process::command(&[])).validators(1).create_empty(Vec::new());
+    fs::copy(folder.path().join("genesis.json"), devnet.genesis_file()).unwrap();
+    fs::rename(folder.path().join("v0/database"), devnet.node_folder(0).join("database")).unwrap();
+    devnet.start(0);
+    devnet.wait_height(0, 1);
+    assert_eq!(devnet.count(0, "bizra_consensus_protocol_version"), Some(version.into()));
+    assert_same_responses(&devnet, &name);
 }
 
 #[test]
 fn a_voted_capacity_stays_in_effect_on_its_node_and_after_a_restore_from_a_snapshot() {
-    let mut devnet = start(WITH_STORES);
+    WITH_STORES.into_iter().for_each(restore_voted_capacity);
+}
+
+fn restore_voted_capacity(commit: &str) {
+    let mut devnet = start(commit);
     assert_voted_capacity(&devnet);
     devnet.stop(0);
 
@@ -240,17 +290,23 @@ fn read_address_book(commit: &str) {
     assert_as_recorded(&devnet.peers(0).unwrap()["nodes"], expected);
 }
 
-fn open_and_continue(commit: &str) {
-    let folder = unpack(commit);
-    let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let (data, genesis, key) = (path("v0"), path("genesis.json"), path("owner.key"));
-    // Check the data before a node of this version writes to it.
+/// Executes all blocks again, and compares every receipt, event and checkpoint. Call it before a node of this version
+/// writes to the data.
+fn replay_and_verify(folder: &Path) {
+    let [data, genesis] = ["v0", "genesis.json"].map(|name| folder.join(name).to_str().unwrap().to_owned());
     for command in ["replay", "verify"] {
         let report = process::json(&[command, "--data-dir", &data, "--genesis", &genesis]);
         assert!(report["blocks"].as_u64() > Some(96), "{command}: {report}");
+        assert_eq!(report["baseHeight"], 0, "{command}: {report}");
     }
+}
+
+fn open_and_continue(commit: &str) {
+    let folder = unpack(commit);
+    replay_and_verify(folder.path());
 
     let mut devnet = Devnet::in_folder(folder, 1, &[]);
+    let key = devnet.path("owner.key");
     devnet.run(0);
     devnet.wait_height(0, 1);
     assert_same_responses(&devnet, commit);

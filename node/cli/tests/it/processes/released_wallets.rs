@@ -84,7 +84,13 @@ async fn the_open_payment_of_a_rust_journal_is_completed_exactly_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_open_payment_of_a_rust_sqlite_store_is_completed_exactly_once() {
-    let devnet = start(WITH_STORES);
+    for commit in WITH_STORES {
+        finish_sqlite_store(commit).await;
+    }
+}
+
+async fn finish_sqlite_store(commit: &str) {
+    let devnet = start(commit);
     let payer = Payer::new(&devnet, "stores/rust-sqlite.key").await;
     let open_store = async || Store::open(devnet.path("stores/rust.db")).await.unwrap();
     let status = async |id| open_store().await.status(payer.signer.address(), id).await.unwrap().unwrap();
@@ -105,7 +111,13 @@ async fn the_open_payment_of_a_rust_sqlite_store_is_completed_exactly_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_half_finished_payout_pays_each_row_exactly_once() {
-    let devnet = start(WITH_STORES);
+    for commit in WITH_STORES {
+        finish_payout(commit).await;
+    }
+}
+
+async fn finish_payout(commit: &str) {
+    let devnet = start(commit);
     let payer = Payer::new(&devnet, "payout/bank.key").await;
     assert_eq!(payer.nonce().await, 6, "the store knows of only three of the applied rows");
 
@@ -137,7 +149,13 @@ async fn a_half_finished_payout_pays_each_row_exactly_once() {
 /// Rows 1 to 6 are applied, 7 to 9 are signed but not sent, and 10 to 12 were never signed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_half_finished_payout_holds_up_another_until_it_is_canceled() {
-    let devnet = start(WITH_STORES);
+    for commit in WITH_STORES {
+        cancel_payout(commit).await;
+    }
+}
+
+async fn cancel_payout(commit: &str) {
+    let devnet = start(commit);
     let payer = Payer::new(&devnet, "payout/bank.key").await;
     let [stopped, other, key] = ["payout/salaries.csv", "other.csv", "payout/bank.key"].map(|name| devnet.path(name));
     fs::write(&other, format!("id,recipient,amount\nother,{},5", payer.recipient)).unwrap();

@@ -80,6 +80,11 @@ async fn a_released_projection_with_statements_keeps_its_rows_continues_and_equa
     continue_and_rebuild("d0957b77", 9).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_released_projection_with_an_early_cutoff_keeps_its_rows_continues_and_equals_a_rebuild() {
+    continue_and_rebuild("8b004527", 9).await;
+}
+
 /// The release has rows in `filled_views` of the views that [`ledger_queries`] reads.
 async fn continue_and_rebuild(commit: &str, filled_views: usize) {
     let (folder, postgres) = restore(commit);
@@ -167,7 +172,13 @@ async fn a_released_projection_keeps_its_rows_and_readers_and_then_projects_asse
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_open_payment_of_a_released_postgres_store_is_completed_exactly_once() {
-    let (folder, postgres) = restore("d0957b77");
+    for commit in ["d0957b77", "8b004527"] {
+        finish_postgres_store(commit).await;
+    }
+}
+
+async fn finish_postgres_store(commit: &str) {
+    let (folder, postgres) = restore(commit);
     let dump = std::fs::read_to_string(folder.path().join("stores/postgres.sql")).unwrap();
     client(&postgres).await.batch_execute(&dump).await.unwrap();
     let (_devnet, node) = start_devnet(folder.path());
