@@ -2,14 +2,14 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use bizra_monitoring::Registry;
+use bizra_monitoring::{Registry, block_age};
 use bizra_proto::port::on_this_host;
 use parking_lot::Mutex;
 use prometheus::{Gauge, Histogram, IntCounter, IntGauge, TextEncoder};
@@ -42,7 +42,7 @@ pub struct Metrics {
     pub compared: IntCounter,
     /// Compared accounts that differed from the node's state.
     pub differing: IntCounter,
-    started_milliseconds: u64,
+    started: Instant,
     progress: Arc<Mutex<Progress>>,
 }
 
@@ -52,10 +52,28 @@ struct Progress {
     height: u64,
     /// The highest finalized height that a node has reported.
     finalized_height: u64,
-    /// Time of the last block that this process has written, in milliseconds since the Unix epoch.
-    written_milliseconds: Option<u64>,
+    /// The last block that this process has written.
+    written: Option<Written>,
     /// Why the last attempt to write has failed.
     failure: Option<String>,
+}
+
+/// A block in the store.
+struct Written {
+    /// Its time, in milliseconds since the Unix epoch.
+    time_milliseconds: u64,
+    at: Instant,
+    /// The finalized blocks that followed it at that moment.
+    later_blocks: u64,
+}
+
+impl Written {
+    /// Readers need the projection also while the chain's time is wrong. The age is then estimated without that time,
+    /// because a running chain has at least one block per second.
+    fn age(&self) -> Duration {
+        let estimate = || self.at.elapsed().saturating_add(Duration::from_secs(self.later_blocks));
+        block_age(self.time_milliseconds, now_milliseconds()).unwrap_or_else(|_| estimate())
+    }
 }
 
 fn now_milliseconds() -> u64 {
@@ -87,7 +105,7 @@ impl Metrics {
                 "bizra_projection_differing_total",
                 "Compared accounts that differed from the node's state.",
             )?,
-            started_milliseconds: now_milliseconds(),
+            started: Instant::now(),
             progress: Arc::default(),
             registry,
         })
@@ -105,11 +123,12 @@ impl Metrics {
 
     /// Records the last block that was written.
     pub(crate) fn wrote(&self, last: &Tip) {
+        let later_blocks = last.finalized_height.saturating_sub(last.height);
         let mut progress = self.progress.lock();
         *progress = Progress {
             height: last.height,
             finalized_height: progress.finalized_height.max(last.finalized_height),
-            written_milliseconds: Some(last.time_milliseconds),
+            written: Some(Written { time_milliseconds: last.time_milliseconds, at: Instant::now(), later_blocks }),
             failure: None,
         };
     }
@@ -134,13 +153,9 @@ impl Metrics {
         let progress = self.progress.lock();
         self.height.set(progress.height.cast_signed());
         self.lag_blocks.set(progress.finalized_height.saturating_sub(progress.height).cast_signed());
-        let since = progress.written_milliseconds.unwrap_or(self.started_milliseconds);
-        self.lag_seconds.set(age(since).as_secs_f64());
+        let lag = progress.written.as_ref().map_or_else(|| self.started.elapsed(), Written::age);
+        self.lag_seconds.set(lag.as_secs_f64());
     }
-}
-
-fn age(milliseconds: u64) -> Duration {
-    Duration::from_millis(now_milliseconds().saturating_sub(milliseconds))
 }
 
 /// Serves until the process ends.
@@ -155,7 +170,7 @@ pub async fn serve(listen: SocketAddr, metrics: Metrics) -> std::io::Result<()> 
 
 async fn ready(State(metrics): State<Metrics>) -> Response {
     let progress = metrics.progress.lock();
-    if progress.written_milliseconds.is_some_and(|written| age(written) < READY_LAG_MAX) {
+    if progress.written.as_ref().is_some_and(|written| written.age() < READY_LAG_MAX) {
         return "ready\n".into_response();
     }
 
@@ -170,5 +185,22 @@ async fn text(State(metrics): State<Metrics>) -> Response {
     match TextEncoder::new().encode_to_string(&metrics.registry.gather()) {
         Ok(text) => ([(header::CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn a_block_from_the_future_hides_neither_a_stopped_store_nor_missing_blocks() {
+        let is_current = |written_ago, later_blocks| {
+            let at = Instant::now().checked_sub(Duration::from_secs(written_ago)).unwrap();
+            Written { time_milliseconds: u64::MAX, at, later_blocks }.age() < READY_LAG_MAX
+        };
+        assert!(is_current(0, 2));
+        assert!(!is_current(70, 0));
+        assert!(!is_current(0, 70));
     }
 }

@@ -118,7 +118,7 @@ impl Metrics {
             backup_age: registry.gauge_vec(
                 "bizra_operator_backup_age_seconds",
                 "Age of the last block that a backup destination can restore, or of the Network if there is none. \
-                 Absent during hibernation.",
+                 It is 2^63 if that block is dated ahead of the clock, and absent during hibernation.",
                 &["namespace", "network", "url"],
             )?,
             definitions_current: registry.gauge(

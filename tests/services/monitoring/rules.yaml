@@ -129,6 +129,18 @@ tests:
       - {expr: *firing, eval_time: 9m, exp_samples: []}
       - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="BizraClockOffset"}', value: 1}]}
 
+  - name: a large jump of a clock fires an alert at once, and blocks from the future after five minutes
+    interval: 30s
+    input_series:
+      - {series: 'bizra_operator_leader', values: 1x200}
+      - {series: 'bizra_consensus_clock_jump_seconds{namespace="a",network="n",pod="n-v0"}', values: 30x3 86400x3 0x40}
+      - {series: 'bizra_consensus_time_ahead_seconds{namespace="a",network="n",pod="n-v0"}', values: 0x7 86400x40}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1m, exp_samples: []}
+      - {expr: *firing, eval_time: 3m, exp_samples: [{labels: '{alertname="BizraClockJumped"}', value: 1}]}
+      - {expr: *firing, eval_time: 8m, exp_samples: []}
+      - {expr: *firing, eval_time: 10m, exp_samples: [{labels: '{alertname="BizraBlockTimeAhead"}', value: 1}]}
+
   - name: an endless download fires an alert, but a member that catches up does not
     interval: 30s
     input_series:

@@ -251,6 +251,24 @@ groups:
           summary: "The clocks of validator {{ $labels.validator }} and network {{ $labels.network }} differ"
           description: "They are {{ $value }} seconds apart. More than 5 seconds delay votes and can block maintenance."
           runbook_url: docs/runbooks/clock-offset.md
+      # It does not wait, because the clock must be corrected before the validators believe it.
+      - alert: BizraClockJumped
+        expr: max by (namespace, network) (bizra_consensus_clock_jump_seconds) > 3600
+        labels:
+          severity: critical
+        annotations:
+          summary: "A clock of network {{ $labels.network }} has jumped ahead"
+          description: "It has jumped by {{ $value | humanizeDuration }}. If blocks follow it, their time cannot go back."
+          runbook_url: docs/runbooks/clock-offset.md#a-clock-has-jumped
+      - alert: BizraBlockTimeAhead
+        expr: max by (namespace, network) (bizra_consensus_time_ahead_seconds) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The blocks of network {{ $labels.network }} are dated in the future"
+          description: "They are {{ $value | humanizeDuration }} ahead of a node's clock."
+          runbook_url: docs/runbooks/clock-offset.md#blocks-are-dated-in-the-future
       - alert: BizraMemberDownloadHigh
         expr: max by (namespace, network, owner) (rate(bizra_member_served_bytes_total[10m])) > 4 * 2^20
         for: 1h

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use bizra_monitoring::Registry;
+use bizra_monitoring::{Registry, block_age};
 use bizra_proto::v1::{BackupStatus, SyncState};
 use prometheus::{IntCounter, PullingGauge};
 use tokio::sync::oneshot;
@@ -72,10 +72,11 @@ pub fn register_metrics(registry: &Registry, status: &StatusHandle) -> Result<In
     )?;
     gauge(
         "bizra_backup_lag_seconds",
-        "Age of the last block that the backup can restore, or of the process until it knows one.",
+        "Age of the last block that the backup can restore, or of the process until it knows one. Infinite if that \
+         block is dated ahead of the clock.",
         Box::new(move |backup| {
             let since = if backup.height == 0 { started } else { backup.time_milliseconds };
-            Duration::from_millis(now_milliseconds().saturating_sub(since)).as_secs_f64()
+            block_age(since, now_milliseconds()).map_or(f64::INFINITY, |age| age.as_secs_f64())
         }),
     )?;
 

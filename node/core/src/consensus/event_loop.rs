@@ -10,6 +10,7 @@ use bizra_simplex::Protocol;
 use bizra_simplex::types::{Digest, Height, Millis};
 use tokio::sync::{mpsc, oneshot};
 
+use super::clock_watch::ClockWatch;
 use super::disk::{NodeDisk, disk_error};
 use super::executor::Executor;
 use super::keys::NodeKeys;
@@ -118,6 +119,7 @@ impl EventLoop {
         let mut relay = HistoryRelay::new(self.history.clone(), self.network.clone(), self.genesis_hash);
         let mut status_due = Instant::now();
         let mut freshness = FreshnessTracker::default();
+        let mut clock_watch = ClockWatch::default();
         let mut progress = ExecutorProgress::now(self.driver.executed());
 
         loop {
@@ -131,6 +133,7 @@ impl EventLoop {
             let until_status = status_due.saturating_duration_since(Instant::now());
             if until_status.is_zero() {
                 self.update_status(&mut freshness, &progress);
+                clock_watch.check(&self.driver, &self.metrics);
                 status_due = Instant::now() + STATUS_INTERVAL;
             } else {
                 sleep = sleep.min(until_status);

@@ -22,6 +22,8 @@ pub struct ConsensusMetrics {
     pub(super) protocol_version: IntGauge,
     pub(super) supported_version: IntGauge,
     pub(super) newer_power: IntGauge,
+    pub(super) clock_jump: IntGauge,
+    pub(super) time_ahead: IntGauge,
     pub(crate) snapshots: SnapshotMetrics,
 }
 
@@ -74,6 +76,14 @@ impl ConsensusMetrics {
             newer_power: registry.gauge(
                 "bizra_consensus_newer_protocol_power",
                 "Voting power that signals a version newer than this binary supports. Above two thirds, upgrade it.",
+            )?,
+            clock_jump: registry.gauge(
+                "bizra_consensus_clock_jump_seconds",
+                "How far the clock has jumped ahead of the time that this node gives its blocks.",
+            )?,
+            time_ahead: registry.gauge(
+                "bizra_consensus_time_ahead_seconds",
+                "How far the last finalized block is dated ahead of the clock; 0 up to one minute.",
             )?,
             stored_bytes: registry.counter_vec(
                 "bizra_member_stored_bytes_total",

@@ -4,6 +4,7 @@
 //! The inputs are peer frames and payloads from the `mempool`. The outputs are frames, executed blocks
 //! ([`crate::state::BlockOutcome`], after they are applied) and the node's status.
 
+mod clock_watch;
 mod disk;
 mod event_loop;
 mod executor;

@@ -300,7 +300,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             evidence: recovered.evidence.into_iter().map(|(key, report)| ((key, report.of().0), report)).collect(),
             next_sequence: wall_milliseconds << SEQUENCE_BITS_PER_MILLISECOND,
             reminder: Reminder::default(),
-            leader_clock: LeaderClock::default(),
+            leader_clock: LeaderClock::new(now, wall_milliseconds),
             core_timer: None,
             decided_with: None,
             now,
@@ -351,6 +351,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     ) -> Result<Output, Halt> {
         self.now = self.now.max(now);
         self.wall_milliseconds = wall_milliseconds;
+        self.leader_clock.advance(self.now, wall_milliseconds, self.core.anchor().block.time_milliseconds);
         self.alignment.advance(self.now);
 
         for input in inputs {

@@ -58,7 +58,7 @@
 //!   snapshot are compared with the locally sealed results. A finalized header that differs stops the node
 //!   ([`Halt::Diverged`]). A block reaches [`Output::execute`] only after it and its bodies are synced.
 //! * **H4** (`block_time`) The vote for a block from the future waits for its time or its notarization. A leader whose
-//!   time was not reached falls back to the parent's.
+//!   time was not reached falls back to the parent's. A leader follows a jump of its clock only once that has lasted.
 //! * **E2** The next epoch starts once the boundary is final and its effects are written.
 //! * **E6** (`epochs`) A restart ends its epoch at the block that the owners chose, once that block is executed and
 //!   the node has checked the restart against its state ([`Disk::validators`]). Later votes use a new domain.

@@ -39,8 +39,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let equivocations = self.reportable(ancestors)?;
 
         let turn = (self.core.config().epoch, view);
-        let time_milliseconds =
-            self.leader_clock.propose(self.now, self.wall_milliseconds, turn, parent.time_milliseconds);
+        let time_milliseconds = self.leader_clock.propose(turn, parent.time_milliseconds);
 
         self.turn.push_event(Event::Built {
             view,
@@ -53,6 +52,11 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             equivocations,
         });
         Ok(())
+    }
+
+    /// Returns the part of a jump of the wall clock that this node's blocks do not follow yet, in milliseconds (H4).
+    pub fn clock_jump_milliseconds(&self) -> u64 {
+        self.leader_clock.held_back_milliseconds()
     }
 
     /// Returns the checkpoint after the parent's, or `None` if the block should repeat the parent's.

@@ -7,7 +7,8 @@ use kube::ResourceExt as _;
 
 use super::{
     Context,
-    destination::{Destination, Writer},
+    destination::{Destination, Writer, age},
+    saturating_i64,
 };
 use crate::{
     api::{Activity, Network},
@@ -73,7 +74,7 @@ fn ages(context: &Context, network: &Network) -> Ages {
             let writers = Writer::all(nodes.iter().map(Arc::as_ref), &pods, &statuses);
             let status = Destination { spec, writers, recorded, seed_error: None }.status();
             let since = status.map(|status| status.time).or_else(|| network.creation_timestamp());
-            since.map_or(0, |since| now.duration_since(since.0).as_secs().max(0))
+            since.map_or(0, |since| age(&since, now).map_or(i64::MAX, |age| saturating_i64(age.as_secs())))
         });
     }
     ages

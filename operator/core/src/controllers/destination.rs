@@ -1,13 +1,14 @@
 //! Computes `status.backup` and the condition `BackupCurrent` of a Network, `NodePool` or `BizraNode` from the reports
 //! of the nodes that write to its destination. Performs no I/O.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
+use bizra_monitoring::{DatedAhead, block_age};
 use bizra_proto::v1::{self, BackupFault};
 use k8s_openapi::{
     api::core::v1::Pod,
     apimachinery::pkg::apis::meta::v1::{Condition, Time},
-    jiff::{SignedDuration, Timestamp},
+    jiff::Timestamp,
 };
 use kube::ResourceExt as _;
 
@@ -24,7 +25,7 @@ use crate::{
 };
 
 /// A backup whose last block is older than this is lagging. An idle chain is uploaded once a minute.
-const LAG_MAX: SignedDuration = SignedDuration::from_secs(120);
+const LAG_MAX: Duration = Duration::from_mins(2);
 /// Maximum length of a node's error in the condition.
 const ERROR_MAX_BYTES: usize = 1024;
 /// Length of a block hash in hexadecimal.
@@ -131,7 +132,7 @@ impl<'a> Destination<'a> {
     pub(super) fn fault(&self, now: Timestamp) -> Option<Reason> {
         let Some(report) = self.reported() else { return Some(self.without_writer()) };
         let lagging = |message: &str| (Code::BackupLagging, message.to_owned());
-        let is_old = self.status().is_none_or(|status| now.duration_since(status.time.0) > LAG_MAX);
+        let age = self.status().map_or(Ok(Duration::MAX), |status| age(&status.time, now));
         let lacks_seed =
             self.spec.owner_seed == OwnerSeedBackup::Encrypted && (self.seed_error.is_some() || !report.has_owner_seed);
 
@@ -142,7 +143,10 @@ impl<'a> Destination<'a> {
             BackupFault::Unspecified if report.height == 0 => {
                 lagging("the node has found no block to restore in the bucket yet")
             }
-            BackupFault::Unspecified if is_old => {
+            BackupFault::Unspecified if age.is_err() => {
+                lagging("the backup's last block is dated in the future, so its age is unknown (runbook clock-offset)")
+            }
+            BackupFault::Unspecified if age.is_ok_and(|age| age > LAG_MAX) => {
                 lagging("the backup has no block of the last two minutes; see status.backup")
             }
             BackupFault::Unspecified if lacks_seed => {
@@ -171,6 +175,12 @@ impl<'a> Destination<'a> {
         });
         Reason::new(Code::BackupNodeDown, format!("no node writes to {}{}", self.spec.url, why.unwrap_or_default()))
     }
+}
+
+/// Returns the age of a block with this time.
+pub(super) fn age(time: &Time, now: Timestamp) -> Result<Duration, DatedAhead> {
+    let milliseconds = |time: Timestamp| u64::try_from(time.as_millisecond()).unwrap_or(0);
+    block_age(milliseconds(time.0), milliseconds(now))
 }
 
 /// Removes the durations and request IDs from a client's error. They would change the status on every attempt.

@@ -46,6 +46,8 @@ fn reason(age_seconds: i64, change: impl FnOnce(&mut v1::BackupStatus)) -> Reaso
 fn a_backup_is_current_only_with_a_recent_block_and_the_seed() {
     assert_eq!(reason(119, |_| {}).code, "BackupWritten");
     assert_eq!(reason(121, |_| {}).code, "BackupLagging");
+    assert_eq!(reason(-5, |_| {}).code, "BackupWritten");
+    assert!(reason(-3_600, |_| {}).message.contains("dated in the future"));
     assert_eq!(reason(0, |backup| backup.height = 0).code, "BackupLagging");
     assert_eq!(reason(0, |backup| backup.has_owner_seed = false).code, "OwnerSeedNotBackedUp");
     assert_eq!(reason(0, |backup| backup.set_fault(BackupFault::OtherChain)).code, "GenesisMismatch");

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use bizra_chain::Restarts;
 use bizra_client::{Client, node_url};
+use bizra_monitoring::block_age;
 use bizra_node::configuration::LoadedGenesis;
 use bizra_node::light::{Head, LightClient, LightClientError, Source, Trust, shortest_unbonding};
 use bizra_node::recovery::{PinnedRestarts, RecoveryError, RestartDocument};
@@ -86,8 +87,8 @@ struct Shown {
     height: u64,
     hash: String,
     time_milliseconds: u64,
-    /// Age of the header according to the local clock.
-    age_seconds: u64,
+    /// Age of the header according to the local clock. Null if the header is dated ahead of that clock.
+    age_seconds: Option<u64>,
     /// The executed state that the header commits to.
     checkpoint: ShownCheckpoint,
     validators: usize,
@@ -219,7 +220,7 @@ fn shown(client: &LightClient, Head { header, source }: &Head, transaction: Opti
         height: block.height.0,
         hash: block.digest().to_string(),
         time_milliseconds: block.time_milliseconds,
-        age_seconds: now_milliseconds().saturating_sub(block.time_milliseconds) / 1_000,
+        age_seconds: block_age(block.time_milliseconds, now_milliseconds()).ok().map(|age| age.as_secs()),
         checkpoint: ShownCheckpoint {
             height: block.checkpoint.height.0,
             state: block.checkpoint.state.to_string(),
@@ -240,9 +241,10 @@ fn shown(client: &LightClient, Head { header, source }: &Head, transaction: Opti
 fn text(shown: &Shown) -> String {
     let Shown { epoch, height, hash, age_seconds, checkpoint, validators, anchor, node, transaction, .. } = shown;
     let ShownCheckpoint { height: executed, state, .. } = checkpoint;
+    let age = age_seconds.map_or_else(|| "dated ahead of this clock".to_owned(), |seconds| format!("{seconds} s old"));
     let mut lines = vec![
         format!("verified header {height} {hash}"),
-        format!("  epoch {epoch} with {validators} validators, {age_seconds} s old, from {node}"),
+        format!("  epoch {epoch} with {validators} validators, {age}, from {node}"),
         format!("  state {state} at height {executed}"),
     ];
     lines.extend(anchor.as_ref().map(|anchor| format!("  anchor {anchor}")));

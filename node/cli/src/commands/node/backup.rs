@@ -8,6 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use bizra_monitoring::block_age;
 use bizra_node::backup::{
     self, BackupError, Bucket, BucketSettings, Documents, Recovery, RestoreOptions, RestorePoint, Restored,
 };
@@ -18,6 +19,7 @@ use bizra_node::recovery::PinnedRestarts;
 use bizra_node::snapshot::DatabaseFolders;
 use bizra_node::state::verify_conservation;
 use bizra_node::storage::{Database, StorageError};
+use bizra_node::util::clock::now_milliseconds;
 use bizra_node::util::{folder, hexadecimal};
 use bizra_node::volume::detect_full_volume;
 use bizra_proto::exit::ExitReason;
@@ -262,7 +264,7 @@ impl VerifyArgs {
     async fn run(self) -> Result<(), CliError> {
         let bucket = self.bucket.open()?;
         let started = Instant::now();
-        let now = jiff::Timestamp::now();
+        let now = now_milliseconds();
         let documents = self.trust.documents(&bucket).await?;
         let seeds = documents.owner_seeds(&bucket).await.map_err(CliError::failed)?;
 
@@ -275,11 +277,13 @@ impl VerifyArgs {
         let database = Database::open_read_only(&DatabaseFolders::new(work.path()).database());
         verify_conservation(&database.map_err(CliError::failed)?).map_err(CliError::failed)?;
 
-        let age = now.as_second().cast_unsigned().saturating_sub(restored.last.time_milliseconds / 1000);
-        let stalled = self
-            .max_age
-            .filter(|limit| age > *limit)
-            .map(|limit| format!("that block is {age} s old, and --max-age is {limit}"));
+        // The age counts from the start of the check, and blocks that were uploaded during it are not from the future.
+        let time = restored.last.time_milliseconds;
+        let age = block_age(time, now.max(time.min(now_milliseconds()))).map(|age| age.as_secs());
+        let stalled = self.max_age.and_then(|limit| match age {
+            Ok(age) => (age > limit).then(|| format!("that block is {age} s old, and --max-age is {limit}")),
+            Err(ahead) => Some(format!("--max-age cannot be checked, because that block is {ahead}")),
+        });
         let defects: Vec<String> =
             [stalled, seeds.defect].into_iter().flatten().chain(restored.defects.clone()).collect();
         if !defects.is_empty() {

@@ -9,9 +9,10 @@ use bizra_test_support::{HANG_TIMEOUT, http, wait, wait_for_count};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 
+use super::clocks::WrongClock;
 use super::peering::{FIFTH, blocks_continue, consortium, edit, edit_peering, peering, seen, start};
 use crate::common::devnet::Devnet;
-use crate::common::process::{command, json, run};
+use crate::common::process::{json, run};
 
 /// Forwards the port after `port` to it, until the runtime is dropped.
 fn load_balancer(port: u16) -> Runtime {
@@ -142,10 +143,9 @@ fn a_shutdown_waits_while_two_other_members_cannot_reach_each_other() {
 #[test]
 fn a_slow_clock_is_reported_and_delays_only_the_shutdowns_of_other_members() {
     let mut devnet = consortium(&[]);
-    let (library, source) = (devnet.path("slow_clock.so"), "tests/it/processes/slow_clock.c");
-    let compiled = Command::new("cc").args(["-std=gnu23", "-shared", "-fPIC", "-o", &library, source]).status();
-    assert!(compiled.unwrap().success());
-    devnet.run_with(3, command(&[]).env("LD_PRELOAD", library));
+    let clock = WrongClock::new(&devnet, -600);
+    clock.go_wrong();
+    devnet.run_with(3, &mut clock.program());
     start(&mut devnet, 3);
     let offset = wait("the offset", || seen(&devnet, 2, 3)?["clockOffsetMilliseconds"].as_i64());
     assert!((-610_000..-590_000).contains(&offset), "{offset}");

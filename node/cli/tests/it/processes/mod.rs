@@ -6,6 +6,7 @@ mod backfill;
 mod backup;
 mod bandwidth;
 mod capacity;
+mod clocks;
 mod copied;
 mod damaged_backup;
 mod damaged_database;

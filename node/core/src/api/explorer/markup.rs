@@ -1,5 +1,6 @@
 //! The elements that the pages share. All interpolated values are escaped.
 
+use bizra_monitoring::block_age;
 use bizra_proto::v1;
 use bizra_transaction::{Address, AssetId};
 use jiff::Timestamp;
@@ -147,7 +148,8 @@ pub(super) fn age(milliseconds: u64) -> String {
     const DAY: u64 = 24 * HOUR;
     const TWO_DAYS: u64 = 2 * DAY;
 
-    let seconds = now_milliseconds().saturating_sub(milliseconds) / 1_000;
+    let Ok(age) = block_age(milliseconds, now_milliseconds()) else { return "in the future".to_owned() };
+    let seconds = age.as_secs();
     match seconds {
         0..MINUTE => format!("{seconds} s ago"),
         MINUTE..HOUR => format!("{} min ago", seconds / MINUTE),

@@ -1,8 +1,11 @@
 //! What all pages share: the response headers, the frame with the navigation, and the error page.
 
+use std::time::Duration;
+
 use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use bizra_monitoring::block_age;
 use bizra_transaction::AddressError;
 use maud::{DOCTYPE, Markup, html};
 
@@ -17,7 +20,7 @@ const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; c
     form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
 /// An idle chain finalizes a block every second, so a much older last block means that it has stopped.
-const STALLED_AFTER_MILLISECONDS: u64 = 15_000;
+const STALLED_AFTER: Duration = Duration::from_secs(15);
 
 const ICON: &str = "data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 32 32'%3E\
     %3Crect width='32' height='32' rx='8' fill='%230b6e63'/%3E\
@@ -109,10 +112,11 @@ struct Head {
 
 impl Head {
     fn status(&self) -> Markup {
-        let is_stalled = now_milliseconds().saturating_sub(self.time_milliseconds) > STALLED_AFTER_MILLISECONDS;
+        let age = block_age(self.time_milliseconds, now_milliseconds());
         html! {
             @if !self.is_current { span .badge.warn { "Node not in sync" } }
-            @else if is_stalled { span .badge.bad { "Network stalled" } }
+            @else if age.is_err() { span .badge.bad { "Block time is in the future" } }
+            @else if age.is_ok_and(|age| age > STALLED_AFTER) { span .badge.bad { "Network stalled" } }
             @else { span .badge.good { "Network live" } }
         }
     }
