@@ -60,7 +60,7 @@
 //!   snapshot are compared with the locally sealed results. A finalized header that differs stops the node
 //!   ([`Halt::Diverged`]). A block reaches [`Output::execute`] only after it and its bodies are synced.
 //! * **H4** (`block_time`) The vote for a block from the future waits for its time or its notarization. A leader whose
-//!   time was not reached falls back to the parent's.
+//!   time was not reached falls back to the parent's. A leader follows a jump of its clock only once that has lasted.
 //! * **E2** The next epoch starts once the boundary is final and its effects are written.
 //! * **E6** (`epochs`) A restart ends its epoch at the block that the owners chose, once that block is executed and
 //!   the node has checked the restart against its state ([`Disk::validators`]). Later votes use a new domain.
@@ -78,6 +78,8 @@
 //!   reported the highest vote of this node's key. A fenced node ([`Fence`]) sends no such request and signs nothing;
 //!   lifting the fence counts as a startup. The highest votes of other keys are persisted with the next write, and
 //!   within one second.
+//! * **S7** (`lost_blocks`) While the record has a finalize vote that the database does not explain, the node reports no
+//!   height, and fetches blocks from any peer that has them ([`Driver::is_behind_record`]).
 //!
 //! ## Bounds (R4)
 //!
@@ -111,6 +113,7 @@ mod execution;
 mod forwarding;
 #[cfg(test)]
 mod golden;
+mod lost_blocks;
 mod origin_queues;
 mod own_votes;
 mod pacing;
