@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use bizra_ledger::{Entry, Payload};
 use bizra_simplex::Protocol;
-use bizra_transaction::{Address, AnyTransaction, ChainId, TraceId, TransactionId};
+use bizra_transaction::{Address, AnyTransaction, ChainId, FORMAT_2_MAX_BYTES, TraceId, TransactionId};
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
@@ -260,7 +260,7 @@ impl TransactionPool {
             return Err(Rejection::Unavailable);
         }
 
-        let share = self.client.map(|client| self.requested.take(client, transactions.len()).ok_or(Rejection::Busy));
+        let share = self.client.map(|client| self.requested.take(client, places(&transactions)).ok_or(Rejection::Busy));
         let permit = Some(Box::new(share.transpose()?) as Permit);
         let origin = Origin::Request(self.next_origin.fetch_add(1, Ordering::Relaxed));
         let request = Request { transactions, trace, reply, origin, permit };
@@ -416,6 +416,12 @@ impl TransactionPool {
     }
 }
 
+/// Returns the places that a submission takes in a queue. Its entries may be longer than any transaction.
+fn places(entries: &[Bytes]) -> usize {
+    let bytes: usize = entries.iter().map(Bytes::len).sum();
+    entries.len().max(bytes / FORMAT_2_MAX_BYTES)
+}
+
 /// Copies a transaction out of a payload. Returns `None` if it cannot be decoded.
 fn to_outgoing(entry: Entry<'_>) -> Option<Outgoing> {
     let AnyTransaction { sender, terms, .. } = AnyTransaction::decode_any(entry.transaction).ok()?;
@@ -465,7 +471,7 @@ impl StreamSubmitter {
             return Ok(());
         }
 
-        let count = transactions.len().min(REQUEST_TRANSACTIONS_MAX) as u32;
+        let count = places(&transactions).min(REQUEST_TRANSACTIONS_MAX) as u32;
         let permit = match self.pool.capacity.clone().try_acquire_many_owned(count) {
             Ok(permit) => permit,
             Err(_) => self.reserve.clone().acquire_many_owned(count).await.map_err(|_| PoolClosed)?,

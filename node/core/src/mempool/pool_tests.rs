@@ -485,3 +485,10 @@ async fn a_transaction_that_expires_while_pending_is_dropped() {
     let Some(Ok(StreamEvent::Admissions(admissions))) = event else { unreachable!("the stream gets a result") };
     assert_eq!(admissions[0].1.result, Err(Rejection::Expired { expiry_height: 2 }));
 }
+
+#[test]
+fn an_entry_that_is_longer_than_any_transaction_takes_a_place_for_each_that_would_fit() {
+    let entry = |transactions: usize| Bytes::from(vec![0; transactions * FORMAT_2_MAX_BYTES]);
+    assert_eq!(places(&[entry(0), entry(1), entry(1)]), 3);
+    assert_eq!(places(&[entry(1_000)]), 1_000);
+}
