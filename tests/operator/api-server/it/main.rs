@@ -33,6 +33,7 @@ mod policy;
 mod pool;
 mod projections;
 mod recovery;
+mod released;
 mod retention;
 mod rotation;
 mod scaling;

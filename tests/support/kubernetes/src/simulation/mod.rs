@@ -30,7 +30,7 @@ pub use self::{
     chain::Key,
     faults::{Damage, Faults},
     nodes::Process,
-    volumes::Volume,
+    volumes::{KEY_SEED, Volume},
 };
 use self::{chain::Chain, hosts::HostState, leaks::Kills};
 use crate::{

@@ -12,6 +12,8 @@ use crate::{
 
 const CLAIMS: &str = "persistentvolumeclaims";
 const SELECTED_HOST: &str = "volume.kubernetes.io/selected-node";
+/// An annotation with the UID of an earlier PVC, whose consensus key this PVC's volume then has.
+pub const KEY_SEED: &str = "test.bizra.io/key-seed";
 
 /// The contents of a volume.
 pub struct Volume {
@@ -30,7 +32,7 @@ pub struct Volume {
 
 impl Volume {
     fn new(claim: &Value, host: &str) -> Self {
-        let keys = NodeKeys::new(uid(claim));
+        let keys = NodeKeys::new(claim["metadata"]["annotations"][KEY_SEED].as_str().unwrap_or(uid(claim)));
         let key = public_key(&keys.key);
         Self { claim: format!("{CLAIMS}/{}", name(claim)), host: host.to_owned(), key, keys, oldest: 1, height: 0 }
     }
