@@ -302,7 +302,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Member {{ $labels.owner }} of network {{ $labels.network }} orders transactions that nobody pays for"
+          summary: "Member {{ $labels.owner }} of network {{ $labels.network }} orders transactions that pay no fee"
           description: "It has used up its allowance, and the other validators refuse its batches."
           runbook_url: docs/runbooks/member-traffic.md
       - alert: BizraUpgradeRequired
