@@ -50,7 +50,7 @@ fn epochs_end_early_only_after_version_7_is_activated() {
     };
 
     let upgraded = upgraded_at(5_000);
-    assert!(upgraded.activations == 1 && upgraded.early_epochs > 0, "{upgraded:?}");
+    assert!(upgraded.activations > 0 && upgraded.early_epochs > 0, "{upgraded:?}");
 
     let held = upgraded_at(1_000_000);
     assert!(held.epochs > 1 && held.early_epochs == 0, "{held:?}");

@@ -239,7 +239,7 @@ impl MeasuredNode {
         let pool = self.node.api.pool.clone();
         let stopping = pool.closed();
         let relay = relay_endpoint(pool, watch::channel(VolumeState::default()).1, watch::channel(true).1, stopping);
-        self.server.spawn(Server::builder().add_service(relay).serve_with_incoming(TcpIncoming::from(listener)));
+        self.serve(Server::builder().add_service(relay).serve_with_incoming(TcpIncoming::from(listener)));
         url
     }
 

@@ -5,7 +5,7 @@
 mod grpc;
 mod rest;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use bizra_test_support::HANG_TIMEOUT;
@@ -28,6 +28,8 @@ struct MeasuredNode {
     node: OneNode,
     server: Runtime,
     clients: Runtime,
+    /// The server's tasks while it has no connection.
+    idle_tasks: Cell<usize>,
     failures: RefCell<Vec<String>>,
 }
 
@@ -39,19 +41,45 @@ struct Size {
     results: usize,
 }
 
+/// Lets new servers start their own tasks, and returns the number of all tasks.
+fn started_tasks(server: &Runtime) -> usize {
+    // The runtime checks its timers only after it has polled the tasks that are ready.
+    server.block_on(async { tokio::time::sleep(Duration::from_millis(1)).await });
+    server.metrics().num_alive_tasks()
+}
+
 impl MeasuredNode {
     /// Starts a node that has finalized `transfer(0, 1)`.
     fn start() -> Self {
         let server = Builder::new_current_thread().enable_all().build().unwrap();
         let clients = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-        let node = server.block_on(async {
-            let node = node().await;
+        let node = server.block_on(node());
+        let idle_tasks = Cell::new(started_tasks(&server));
+
+        server.block_on(async {
             let (_, submitted) = post(&node, &transfer(0, 1)).await;
             let receipt = format!("/v1/transactions/{}?waitMilliseconds=30000", submitted["id"].as_str().unwrap());
             assert_eq!(get(&node, &receipt).await.0, 200);
-            node
         });
-        Self { node, server, clients, failures: RefCell::default() }
+        Self { node, server, clients, idle_tasks, failures: RefCell::default() }
+    }
+
+    /// Waits until no request is left. The server may still be reading one that it has rejected.
+    async fn idle(&self) {
+        while self.server.metrics().num_alive_tasks() > self.idle_tasks.get() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    }
+
+    fn wait_until_idle(&self) {
+        self.server.block_on(async { tokio::time::timeout(HANG_TIMEOUT, self.idle()).await }).unwrap();
+    }
+
+    /// Starts another server.
+    fn serve(&self, server: impl Future<Output: Send> + Send + 'static) {
+        self.wait_until_idle();
+        self.server.spawn(server);
+        self.idle_tasks.set(started_tasks(&self.server));
     }
 
     /// Runs a client, and checks that the server's allocations are bounded.
@@ -61,14 +89,10 @@ impl MeasuredNode {
         size: Size,
         client: impl Future<Output = T> + Send + 'static,
     ) -> T {
-        let tasks = || self.server.metrics().num_alive_tasks();
-        let idle_tasks = tasks();
+        self.wait_until_idle();
         let serve = async {
             let outcome = self.clients.spawn(client).await.unwrap();
-            // The server may still be reading a request that it has rejected.
-            while tasks() > idle_tasks {
-                tokio::time::sleep(Duration::from_millis(1)).await;
-            }
+            self.idle().await;
             outcome
         };
         let serve = async { tokio::time::timeout(HANG_TIMEOUT, serve).await };

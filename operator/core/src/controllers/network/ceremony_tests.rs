@@ -53,9 +53,8 @@ fn a_genesis_is_composed_when_every_validator_has_proven_its_key() {
         assert_eq!(validator.granted_power(&genesis.parameters), Some(0));
     }
     let spare: Vec<String> = genesis.accounts.iter().map(|account| account.address.clone()).collect();
-    assert_eq!(spare, (0..20).map(owner).collect::<Vec<_>>());
-    let balances: Vec<&str> = genesis.accounts.iter().map(|account| account.balance.as_str()).collect();
-    assert_eq!(balances, [vec!["16"; 4], vec!["1016"; 16]].concat());
+    assert_eq!(spare, (4..20).map(owner).collect::<Vec<_>>());
+    assert!(genesis.accounts.iter().all(|account| account.balance == "1000"));
 }
 
 #[test]

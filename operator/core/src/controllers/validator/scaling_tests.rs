@@ -3,9 +3,8 @@
 
 use std::time::Duration;
 
-use bizra_ledger::ALLOWANCE_MAX;
 use bizra_simplex::Protocol;
-use bizra_transaction::{AnyTransaction, Ballot};
+use bizra_transaction::{AnyTransaction, Ballot, EXEMPTION_ALLOWANCE_MIN};
 use proptest::prelude::*;
 use serde_json::json;
 
@@ -68,10 +67,13 @@ fn with_released_stake(network: Network, protocol: Protocol) -> World {
 fn a_validator_leaves_and_joins_any_number_of_times_with_the_same_stake() {
     for protocol in VERSIONS {
         let mut world = World::endowed(network_of(5), protocol);
-        // More often than the budget pays for early cut-offs.
-        for _ in 0..20 {
+        for round in 0..20 {
             scale_down(&mut world);
             scale_up(&mut world);
+            // A full budget pays for 32 requests. Later ones wait for a scheduled cut-off, although the vote does not.
+            if round >= 16 {
+                world.run_eras(1);
+            }
             assert_complete(&world);
         }
 
@@ -101,18 +103,16 @@ fn spare_owners_pay_the_fees_once_the_owners_own_are_used_up() {
 fn with_the_default_fee_a_network_scales_and_replaces_a_stake_that_is_unbonding() {
     let mut network = network("demo-1");
     network.spec.validators = 5;
-    let mut world = World::endowed(network, Protocol::LATEST);
+    let mut world = with_released_stake(network, Protocol::LATEST);
+    scale_up(&mut world);
+    assert_complete(&world);
+
     for _ in 0..10 {
         scale_down(&mut world);
         scale_up(&mut world);
         assert_complete(&world);
     }
     assert!(world.chain.fees() > 16, "the owner's own funds did not suffice");
-
-    scale_down(&mut world);
-    world.send(4, &Operation::Release(PRICE));
-    scale_up(&mut world);
-    assert_complete(&world);
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn an_owner_pays_the_minimum_fee_exactly_when_its_allowance_no_longer_exempts_it
         let allowance = world.record(0).allowance.unwrap();
         let fees = world.chain.fees();
         world.send(0, &vote);
-        assert_eq!(world.chain.fees() - fees, u64::from(allowance < ALLOWANCE_MAX / 4), "{allowance}");
+        assert_eq!(world.chain.fees() - fees, u64::from(allowance < EXEMPTION_ALLOWANCE_MIN), "{allowance}");
     }
     assert!(world.chain.fees() > 0, "the allowance was never used up");
 }

@@ -160,7 +160,7 @@ impl TestChain {
         self.receipt(TransactionId::of(&bytes))
     }
 
-    /// Executes a step without a fee. It must succeed.
+    /// Executes a step. It must succeed.
     pub(super) fn apply(&mut self, owner: &OwnerKey, operation: &saga::Operation, key: [u8; 32]) {
         let pending = sign(&plans::validator(&json!({})), &self.owner(owner.address()), owner, (operation, key));
         assert_eq!(self.include(&pending).map(|receipt| receipt.failure).as_deref(), Some(""), "{operation:?}");
@@ -170,7 +170,8 @@ impl TestChain {
     pub(super) fn set_keys(&mut self, sender: &OwnerKey, account: Address, keys: KeyList) {
         let chain = ChainId::new("demo-1").unwrap();
         let nonce = self.ledger.account(sender.address()).nonce;
-        let terms = Terms { chain, nonce, fee: 0, expiry_height: self.ledger.height() + 1 };
+        let fee = self.owner(sender.address()).policy.minimum_fee;
+        let terms = Terms { chain, nonce, fee, expiry_height: self.ledger.height() + 1 };
         let action = AnyAction::Atomic { actions: vec![Instruction::SetKeys(keys).by(account)], memo: &[] };
         let unsigned = UnsignedTransaction::format_2(
             sender.address(),
