@@ -90,6 +90,7 @@ const OVERDRAFT_MAX: u64 = 3_000;
 
 /// The parameters of one run.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent option")]
 pub struct Scenario {
     /// The seed it came from.
     pub seed: u64,

@@ -328,7 +328,7 @@ impl Batcher {
             match result {
                 Err(rejection) => pending.withdraw(outgoing, rejection),
                 Ok(()) if pending.outflow.take_space(outgoing.sender, outgoing.bytes.len(), now) => {
-                    fulfilling.push(outgoing)
+                    fulfilling.push(outgoing);
                 }
                 Ok(()) => pending.withdraw(outgoing, Rejection::VolumeLow),
             }

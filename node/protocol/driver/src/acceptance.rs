@@ -14,6 +14,7 @@ use bizra_simplex::types::{Digest, Epoch, ValidatorIndex};
 
 use crate::driver::Driver;
 use crate::ports::{Change, Disk, Keys, Owner};
+use crate::roster::Roster;
 
 /// Why a batch is accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +33,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
 
     /// Returns the owners of the current validators that this node restricts.
     pub fn restricted_owners(&self) -> Vec<Owner> {
-        let owners = self.roster().into_iter().flat_map(|roster| roster.owners());
+        let owners = self.roster().into_iter().flat_map(Roster::owners);
         owners.filter(|owner| self.restrictions.is_restricted(self.now, *owner)).collect()
     }
 

@@ -137,7 +137,7 @@ fn start_flood(network: &mut SmallNetwork<'_>, funds: Funds) -> Result<Runtime> 
 }
 
 fn current_epoch(port: u16) -> Option<Epoch> {
-    let (_, body) = http::get(port, "/v1/chain")?;
+    let (_, body) = http::get(port, "/v1/validator-sets/latest")?;
     serde_json::from_str::<serde_json::Value>(&body).ok()?["epoch"].as_u64().map(Epoch)
 }
 
@@ -183,7 +183,7 @@ pub(super) fn flood_without_coin(
     let junk_bytes = large_transaction(Funds::None, 0, Digest::default())?.len() as u64;
     let quota_bytes = UNORDERED_BYTES_PER_ORIGIN_MAX as u64;
 
-    let skipped = network.devnet.count(0, "bizra_ledger_skipped_total").context("the skipped transactions")?;
+    let skipped = network.devnet.count(0, "bizra_ledger_duplicates_total").context("the skipped transactions")?;
     let skipped_max = allowance + quota_bytes / junk_bytes;
     let is_flooded = skipped >= ALLOWANCE_MAX.unsigned_abs();
     verdicts.check(

@@ -121,10 +121,10 @@ impl Attackers {
 
                 match tactic {
                     Tactic::Conflict => {
-                        origins.rush(&Draft { fee: random.between(1, 2), ..Draft::next(account, chain) }, chain)
+                        origins.rush(&Draft { fee: random.between(1, 2), ..Draft::next(account, chain) }, chain);
                     }
                     Tactic::Drain => {
-                        actions.push(pay(account, address(Kind::Vault, 0), chain.account(account).balance))
+                        actions.push(pay(account, address(Kind::Vault, 0), chain.account(account).balance));
                     }
                     Tactic::KeyChange => {
                         let other = if key == account { address(Kind::SpareKey, number) } else { account };

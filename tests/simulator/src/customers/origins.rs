@@ -107,9 +107,9 @@ impl Origins {
             let is_skipped = skipped.next_if_eq(&place).is_some();
             let Some(HonestOrigin { guard, .. }) = self.honest.get_mut(origin) else { continue };
             if is_skipped {
-                guard.note_lost(sender)
+                guard.note_lost(sender);
             } else {
-                guard.note_included(sender)
+                guard.note_included(sender);
             }
             *self.in_flight.entry(sender).or_default() -= 1;
         }

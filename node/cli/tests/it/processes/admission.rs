@@ -108,8 +108,8 @@ fn a_validator_joins_only_by_approval_and_owners_can_remove_it() {
     assert_eq!(events(&devnet, "PolicyUpdated")[0]["policy"]["minimumFee"], "5");
 }
 
-fn vote(devnet: &Devnet, owner: &str, power: &str) {
-    for voter in 0..3 {
+fn vote(devnet: &Devnet, voters: usize, owner: &str, power: &str) {
+    for voter in 0..voters {
         submit(devnet, &format!("v{voter}/owner.key"), &["validator", "approve", owner, "--power", power]);
     }
 }
@@ -119,7 +119,7 @@ fn a_second_approved_candidate_waits_until_the_first_has_led_a_block() {
     let (devnet, _load) = start_with(&["--admission", "approval"]);
     let owners = ["bank-e", "bank-f"].map(|name| activate_dead_validator(&devnet, name));
     for owner in &owners {
-        vote(&devnet, owner, "1");
+        vote(&devnet, 4, owner, "1");
     }
 
     // Without probation, the second would join within two early cut-offs, and the four would be no quorum.
@@ -133,7 +133,7 @@ fn a_second_approved_candidate_waits_until_the_first_has_led_a_block() {
 #[test]
 fn three_of_four_members_expel_the_fourth_long_before_the_era_ends() {
     let (devnet, _load) = start_with(&["--admission", "approval"]);
-    vote(&devnet, devnet.genesis().genesis.validators[3].owner.as_ref().unwrap(), "0");
+    vote(&devnet, 3, devnet.genesis().genesis.validators[3].owner.as_ref().unwrap(), "0");
 
     let voted = devnet.wait_height(0, 1);
     devnet.wait_height(0, voted + 100);

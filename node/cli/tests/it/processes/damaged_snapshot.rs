@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use bizra_test_support::wait;
+use bizra_test_support::{wait, wait_for_count};
 
 use super::history::configure;
 use crate::common::devnet::Devnet;
@@ -30,10 +30,13 @@ fn damage(devnet: &Devnet, name: &str) -> u64 {
 
 #[test]
 fn a_source_with_damaged_chunks_serves_a_joiner_and_with_damaged_manifests_ends_its_era() {
-    let mut devnet = Devnet::with_full_nodes_and(1, 1, &["--epoch-blocks", &ERA_BLOCKS.to_string()]);
+    let mut devnet =
+        Devnet::with_full_nodes_and(1, 1, &["--epoch-blocks", &ERA_BLOCKS.to_string(), "--keep-blocks", "1"]);
     configure(&devnet, JOINER, |node| node.sync.snapshot_behind_blocks = ERA_BLOCKS);
     devnet.run(SOURCE);
-    let height = devnet.load_until_height(1, 3 * ERA_BLOCKS);
+    let height = devnet.load_until_height(1, 5 * ERA_BLOCKS);
+    // Otherwise the joiner may replay the blocks before it has asked for a snapshot.
+    wait_for_count("pruning", 2, || devnet.chain_number(SOURCE, "oldestHeight"));
     devnet.stop(SOURCE);
 
     damage(&devnet, "chunks");

@@ -67,13 +67,21 @@ fn with_released_stake(network: Network, protocol: Protocol) -> World {
 fn a_validator_leaves_and_joins_any_number_of_times_with_the_same_stake() {
     for protocol in VERSIONS {
         let mut world = World::endowed(network_of(5), protocol);
-        for round in 0..20 {
+        for _ in 0..16 {
             scale_down(&mut world);
             scale_up(&mut world);
-            // A full budget pays for 32 requests. Later ones wait for a scheduled cut-off, although the vote does not.
-            if round >= 16 {
-                world.run_eras(1);
-            }
+            assert_complete(&world);
+        }
+
+        // A full budget pays for 32 requests. Later ones wait for a scheduled cut-off.
+        for _ in 0..4 {
+            world.network.spec.validators = 4;
+            world.delete(4);
+            world.run_eras(2);
+            assert_eq!((world.powers(), world.validators.len()), (vec![1; 4], 4));
+
+            scale_up(&mut world);
+            world.run_eras(1);
             assert_complete(&world);
         }
 

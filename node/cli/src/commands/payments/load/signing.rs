@@ -62,6 +62,7 @@ impl Target {
 
     /// A chain of this protocol version.
     #[cfg(test)]
+    #[allow(clippy::unwrap_used)]
     pub(super) fn at(protocol_version: u32) -> Self {
         let chain = GetChainResponse {
             chain_id: "demo-1".to_owned(),
@@ -69,6 +70,6 @@ impl Target {
             protocol_version: Some(protocol_version),
             ..GetChainResponse::default()
         };
-        Self::of(&chain).expect("the chain ID is valid")
+        Self::of(&chain).unwrap()
     }
 }
