@@ -368,9 +368,10 @@ bench-accounts: build-dist-node ## Compare the CPU time of a transfer with ACCOU
 	@$(DIST)/bizra-bench --node $(DIST)/bizra-node --rate $(or $(RATE),3000) accounts $(ACCOUNTS)
 
 .PHONY: bench-against
-bench-against: build-dist-node ## Compare this node with the binary OTHER, side by side at RATE=5000 each, with ACCOUNTS=10000 (five minutes)
+bench-against: build-dist-node ## Compare this node with the binary OTHER, side by side at RATE=5000 each, with ACCOUNTS=10000 (five minutes; OTHER_LOAD=1 adds this node under the load of OTHER)
 	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
-	@$(DIST)/bizra-bench --node $(DIST)/bizra-node --rate $(or $(RATE),5000) $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) --duration 10 --runs 6 against $(OTHER)
+	@$(DIST)/bizra-bench --node $(DIST)/bizra-node --rate $(or $(RATE),5000) $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) --duration 10 --runs 6 \
+		against $(OTHER) $(if $(OTHER_LOAD),--other-load)
 
 .PHONY: bench-alternating
 bench-alternating: build-dist-node ## Compare this node with the binary OTHER in RUNS=6 alternating pairs, with ACCOUNTS=1000000 (LOADS=sequential,quiet,moderate,light,steady,peak,overload,follower,delayed-light,delayed; RATE=10000, PEAK=15000, SECONDS=20); JSON in target/bench/

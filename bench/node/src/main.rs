@@ -101,12 +101,7 @@ enum Action {
     Sizing(sizing::SizingArguments),
     State(state::StateArguments),
     Accounts(state::cost::CostArguments),
-    /// Compare with another build of the node, running both at the same time.
-    Against {
-        /// The other `bizra-node` binary.
-        #[arg(value_name = "FILE")]
-        other: PathBuf,
-    },
+    Against(against::AgainstArguments),
     /// Compare asset payments with coin transfers, in alternating runs. Set --rate above saturation.
     Assets {
         /// Another `bizra-node` binary, whose coin transfers are measured too.
@@ -148,7 +143,7 @@ fn run(arguments: &Arguments) -> Result<bool> {
         // These only report.
         None => objective::run(arguments, arguments.mode.unwrap_or(Mode::Signed))?,
         Some(Action::Sizing(own)) => sizing::run(arguments, own)?,
-        Some(Action::Against { other }) => modes.try_for_each(|mode| against::run(arguments, mode, other))?,
+        Some(Action::Against(own)) => modes.try_for_each(|mode| against::run(arguments, mode, own))?,
         Some(Action::Alternating(own)) => alternating::run(arguments, own)?,
         Some(Action::Accounts(own)) => state::cost::run(arguments, own)?,
         Some(Action::Assets { other }) => assets::run(arguments, other.as_deref())?,

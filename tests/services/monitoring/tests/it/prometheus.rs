@@ -45,10 +45,15 @@ fn each_alert_has_a_passing_test_and_a_runbook() {
     for rule in rules().iter().filter(|rule| rule["alert"].is_string()) {
         let name = rule["alert"].as_str().unwrap();
         assert!(tests.contains(&format!("alertname=\"{name}\"")), "rules.yaml has no test in which {name} fires");
-        let page = rule["annotations"]["runbook_url"].as_str().unwrap();
+
+        let link = rule["annotations"]["runbook_url"].as_str().unwrap();
+        let (path, section) = link.split_once('#').unwrap_or((link, ""));
         let page =
-            fs::read_to_string(format!("../../../{page}")).unwrap_or_else(|error| panic!("{name}: {page}: {error}"));
+            fs::read_to_string(format!("../../../{path}")).unwrap_or_else(|error| panic!("{name}: {path}: {error}"));
         assert!(page.contains(name), "the runbook of {name} does not name it");
+
+        let heading = format!("# {}", section.replace('-', " "));
+        assert!(page.to_lowercase().contains(&heading), "{name}: {path} has no section {section}");
     }
 }
 

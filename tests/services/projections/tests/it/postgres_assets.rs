@@ -11,7 +11,7 @@ use crate::scenario::{ACCOUNTS, BUYER, ISSUER, MEMO, OUTSIDER, SELLER, SPONSOR, 
 /// The node and the store must both have the last block of the scenario.
 pub(crate) async fn compare(node: &str, client: &Client) {
     compare_state(node, client).await;
-    compare_transactions(client).await;
+    compare_transactions(node, client).await;
     compare_movements(client).await;
 }
 
@@ -77,11 +77,16 @@ async fn compare_state(node: &str, client: &Client) {
 }
 
 /// Transactions are identified by their nonces.
-async fn compare_transactions(client: &Client) {
+async fn compare_transactions(node: &str, client: &Client) {
     let failed = "SELECT nonce, failure, failed_action FROM bizra.transactions WHERE failed_action >= 0 ORDER BY 1";
     assert_eq!(text(client, failed, &[]).await, "(5,CapExceeded,0) (6,InsufficientBalance,2) (8,HolderFrozen,1)");
-    let charged = "SELECT nonce, fee FROM bizra.transactions WHERE memo = $1 AND fee <> 1 ORDER BY 1";
-    assert_eq!(text(client, charged, &[&MEMO]).await, "(0,28) (4,3) (7,2) (10,9) (11,9)");
+
+    // Each transaction pays the chain's minimum fee, and the charge for its entries.
+    let mut ledger = LedgerClient::connect(node.to_owned()).await.unwrap();
+    let chain = ledger.get_chain(v1::GetChainRequest {}).await.unwrap().into_inner();
+    let minimum_fee = chain.policy.unwrap().minimum_fee.cast_signed();
+    let charged = "SELECT nonce, fee - $2 FROM bizra.transactions WHERE memo = $1 AND fee <> $2 ORDER BY 1";
+    assert_eq!(text(client, charged, &[&MEMO, &minimum_fee]).await, "(0,27) (4,2) (7,1) (10,8) (11,8)");
 
     let history = "SELECT nonce, incoming FROM bizra.account_transactions JOIN bizra.transactions USING (height, index)
          WHERE account = $1 AND kind = 'Atomic' ORDER BY 1";
