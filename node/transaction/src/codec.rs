@@ -14,6 +14,7 @@ use super::format2::{self, Envelope, FORMAT_2_MAX_BYTES};
 use super::identifier::{Address, ChainId};
 use super::invalid::InvalidTransaction;
 use super::operation::{Operation, verify};
+use super::tag::TagLink;
 
 /// Encoding version.
 pub(crate) const VERSION: u8 = 1;
@@ -294,6 +295,11 @@ impl<'a, A: Debit> Transaction<'a, A> {
     /// The keys that sign. In format 1, that is the sender's address.
     pub fn signers(&self) -> &[Address] {
         self.envelope.as_ref().map_or(std::slice::from_ref(&self.sender), |envelope| &envelope.signers)
+    }
+
+    /// The tag that the transaction appends.
+    pub fn tag(&self) -> Option<TagLink> {
+        self.envelope.as_ref()?.tag
     }
 
     /// Each signer with its signature, unchecked.

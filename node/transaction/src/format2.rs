@@ -17,6 +17,7 @@ use super::identifier::Address;
 use super::instruction::{Instruction, PartyAction};
 use super::invalid::{InvalidTransaction, require};
 use super::keys::{KEY_BYTES, read_keys, write_keys};
+use super::tag::{Tag, TagHead, TagLink};
 
 pub(crate) const VERSION: u8 = 2;
 pub(crate) const SIGNATURE_DOMAIN: &[u8] = b"bizra/v2/transaction\0";
@@ -39,6 +40,9 @@ const OWNER_KINDS: RangeInclusive<u8> = 2..=12;
 /// The sender's index among the parties.
 const SENDER_INDEX: u8 = 0;
 
+/// Added to the number of other parties if a tag follows their addresses.
+const HAS_TAG: u8 = 128;
+
 /// The bytes, apart from keys and signatures, that weigh as much as a plain transfer.
 const BYTES_PER_WEIGHT: usize = 256;
 
@@ -49,13 +53,15 @@ pub struct Envelope {
     pub genesis_hash: Digest,
     /// The keys that sign, distinct and in ascending order. All of them must sign.
     pub signers: Vec<Address>,
+    /// The tag that the transaction appends, from protocol version 8.
+    pub tag: Option<TagLink>,
 }
 
 impl Envelope {
     /// Accepts the signers in any order, and removes duplicates.
     pub fn new(genesis_hash: Digest, signers: impl IntoIterator<Item = Address>) -> Self {
         let signers: std::collections::BTreeSet<_> = signers.into_iter().collect();
-        Self { genesis_hash, signers: signers.into_iter().collect() }
+        Self { genesis_hash, signers: signers.into_iter().collect(), tag: None }
     }
 }
 
@@ -76,15 +82,19 @@ pub fn weight(encoded: &[u8]) -> usize {
     signers + other_bytes / BYTES_PER_WEIGHT
 }
 
-/// The sender, and then the other parties in the order of their first action.
-fn parties_of(sender: Address, actions: &[PartyAction]) -> Vec<Address> {
+/// The sender, the other parties in the order of their first action, and the tag's account if it has no action.
+fn parties_of(sender: Address, actions: &[PartyAction], tag: Option<TagLink>) -> Vec<Address> {
     let mut parties = vec![sender];
-    for action in actions {
-        if !parties.contains(&action.party) {
-            parties.push(action.party);
+    for party in actions.iter().map(|action| action.party).chain(tag.map(|link| link.account)) {
+        if !parties.contains(&party) {
+            parties.push(party);
         }
     }
     parties
+}
+
+fn index_of(party: Address, parties: &[Address]) -> u8 {
+    parties.iter().take_while(|other| **other != party).count() as u8
 }
 
 fn check_counts(signers: usize, parties: usize, actions: usize) -> Result<(), InvalidTransaction> {
@@ -103,17 +113,19 @@ pub(crate) fn write(
 ) -> Result<(), InvalidTransaction> {
     buffer.extend_from_slice(&envelope.genesis_hash.0);
 
-    let signers = envelope.signers.len();
     match *action {
         AnyAction::Transfer { recipient, amount, .. } => {
             let payment = Instruction::Pay { asset: AssetId::COIN, recipient, amount }.by(sender);
-            write_actions(sender, signers, &[payment], buffer)?;
+            write_actions(sender, envelope, &[payment], buffer)?;
         }
-        AnyAction::Atomic { ref actions, .. } => write_actions(sender, signers, actions, buffer)?,
+        AnyAction::Atomic { ref actions, .. } => write_actions(sender, envelope, actions, buffer)?,
         AnyAction::Operation(_) | AnyAction::Ballot(_) => {
-            check_counts(signers, 1, 1)?;
-            // No other parties, and one action.
-            buffer.extend_from_slice(&[0, 1, action.kind()?, SENDER_INDEX]);
+            check_counts(envelope.signers.len(), 1, 1)?;
+            let is_senders_tag = envelope.tag.is_none_or(|link| link.account == sender);
+            require(is_senders_tag, "the tag of a validator owner's operation or vote must be the sender's")?;
+
+            write_parties(&[sender], envelope.tag, buffer);
+            buffer.extend_from_slice(&[1, action.kind()?, SENDER_INDEX]);
             action.write(buffer)?;
             write_capacity(capacity, buffer);
         }
@@ -124,22 +136,32 @@ pub(crate) fn write(
     Ok(())
 }
 
+/// Writes the parties after the first, which is the sender, and the tag.
+fn write_parties(parties: &[Address], tag: Option<TagLink>, buffer: &mut Vec<u8>) {
+    let others = &parties[1..];
+    buffer.push(others.len() as u8 + tag.map_or(0, |_| HAS_TAG));
+    buffer.extend(others.iter().flat_map(|party| party.0));
+
+    if let Some(TagLink { account, previous, tag }) = tag {
+        buffer.push(index_of(account, parties));
+        buffer.extend_from_slice(&previous.0);
+        buffer.extend_from_slice(&tag.0);
+    }
+}
+
 fn write_actions(
     sender: Address,
-    signers: usize,
+    envelope: &Envelope,
     actions: &[PartyAction],
     buffer: &mut Vec<u8>,
 ) -> Result<(), InvalidTransaction> {
-    let parties = parties_of(sender, actions);
-    check_counts(signers, parties.len(), actions.len())?;
-
-    buffer.push(parties.len() as u8 - 1);
-    buffer.extend(parties[1..].iter().flat_map(|party| party.0));
+    let parties = parties_of(sender, actions, envelope.tag);
+    check_counts(envelope.signers.len(), parties.len(), actions.len())?;
+    write_parties(&parties, envelope.tag, buffer);
 
     buffer.push(actions.len() as u8);
     for PartyAction { party, instruction } in actions {
-        let index = parties.iter().take_while(|other| *other != party).count();
-        buffer.extend_from_slice(&[instruction.kind(), index as u8]);
+        buffer.extend_from_slice(&[instruction.kind(), index_of(*party, &parties)]);
         instruction.write(buffer);
     }
     Ok(())
@@ -153,11 +175,13 @@ pub(crate) fn read<'a>(
     rest: &mut &'a [u8],
 ) -> Result<Body<'a>, InvalidTransaction> {
     let genesis_hash = Digest(take(rest)?);
-    let [others] = take(rest)?;
+    let [others_and_flag] = take(rest)?;
+    let others = others_and_flag & !HAS_TAG;
     let mut parties = vec![sender];
     for _ in 0..others {
         parties.push(Address(take(rest)?));
     }
+    let tag = (others_and_flag >= HAS_TAG).then(|| read_tag(&parties, protocol, rest)).transpose()?;
     let [count] = take(rest)?;
     check_counts(signers.into(), parties.len(), count.into())?;
 
@@ -176,13 +200,13 @@ pub(crate) fn read<'a>(
             actions.push(read_action(&parties, rest).map_err(|error| error.in_action(index))?);
         }
         require(
-            others == 0 || parties == parties_of(sender, &actions),
+            others == 0 || parties == parties_of(sender, &actions, tag),
             "the other parties must be distinct, exclude the sender, and be listed in the order of their first action",
         )?;
         (AnyAction::Atomic { actions, memo: read_memo(rest)? }, None)
     };
 
-    let envelope = Envelope { genesis_hash, signers: read_keys(signers, rest)? };
+    let envelope = Envelope { genesis_hash, signers: read_keys(signers, rest)?, tag };
     let action = plain_payment(sender, &envelope, &action).unwrap_or(action);
     Ok(Body { action, capacity, envelope: Some(envelope) })
 }
@@ -197,6 +221,14 @@ fn plain_payment<'a>(sender: Address, envelope: &Envelope, action: &AnyAction<'a
 
     let is_plain = asset == AssetId::COIN && party == sender && envelope.signers == [sender];
     is_plain.then_some(AnyAction::Transfer { recipient, amount, memo })
+}
+
+fn read_tag(parties: &[Address], protocol: Protocol, rest: &mut &[u8]) -> Result<TagLink, InvalidTransaction> {
+    require(protocol.rules().has_tags(), "a tag needs protocol version 8")?;
+    let [party] = take(rest)?;
+    let account =
+        *parties.get(usize::from(party)).ok_or(InvalidTransaction::breaks("the tag's party is not listed"))?;
+    Ok(TagLink { account, previous: TagHead(take(rest)?), tag: Tag(take(rest)?) })
 }
 
 fn read_action(parties: &[Address], rest: &mut &[u8]) -> Result<PartyAction, InvalidTransaction> {

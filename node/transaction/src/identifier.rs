@@ -16,19 +16,20 @@ pub const OPAQUE_CHAIN: &str = "devnet-opaque";
 
 macro_rules! lower_hex {
     ($name:ident) => {
-        impl fmt::Display for $name {
-            fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        impl std::fmt::Display for $name {
+            fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 self.0.iter().try_for_each(|byte| write!(formatter, "{byte:02x}"))
             }
         }
 
-        impl fmt::Debug for $name {
-            fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-                fmt::Display::fmt(self, formatter)
+        impl std::fmt::Debug for $name {
+            fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                std::fmt::Display::fmt(self, formatter)
             }
         }
     };
 }
+pub(crate) use lower_hex;
 
 /// A chain's name, zero-padded to its width in a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

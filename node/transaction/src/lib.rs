@@ -18,6 +18,7 @@ mod invalid;
 mod keys;
 mod operation;
 mod signing_rules;
+mod tag;
 mod unsigned;
 
 pub use action::{Action, AnyAction, Debit};
@@ -37,5 +38,6 @@ pub use instruction::{Instruction, PartyAction};
 pub use invalid::InvalidTransaction;
 pub use keys::{KEYS_MAX, KeyList};
 pub use operation::{Equivocation, KeyProof, Operation, Verify, verify};
-pub use signing_rules::SigningRules;
+pub use signing_rules::{RECORD_UNITS, SigningRules};
+pub use tag::{Tag, TagHead, TagLink};
 pub use unsigned::{UnsignedTransaction, WrongSignature};

@@ -17,8 +17,8 @@ const FORMAT_2_VERSION: u32 = 5;
 /// The first protocol version in which a transaction's fee is a cap (A9).
 const FEE_CAP_VERSION: u32 = 8;
 
-/// The number of entries that an asset or a key list counts as.
-const RECORD_UNITS: u64 = 8;
+/// The number of entries that an asset or a key list counts as, for the price and for the limit (A5).
+pub const RECORD_UNITS: u64 = 8;
 
 /// The settings of a chain that determine what a signer signs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,13 +56,21 @@ impl SigningRules {
     /// The fee to sign if the user names none. As a cap, it suffices in every state of the ledger. It ignores the
     /// exemption of validators' owners.
     pub fn default_fee(self, sender: Address, action: &AnyAction<'_>) -> u64 {
+        self.default_tagged_fee(sender, sender, action)
+    }
+
+    /// Like [`Self::default_fee`], with a tag of this account. Its first tag is a new entry if it has a sponsor (A10).
+    pub fn default_tagged_fee(self, sender: Address, account: Address, action: &AnyAction<'_>) -> u64 {
         if !self.caps_fees() {
             return self.minimum_fee;
         }
 
+        let price = self.entry_price.get();
         let worst = WorstCase::of(sender, action);
-        let surcharge = (self.entry_price.get() - 1).saturating_mul(worst.new_accounts + worst.other_units);
-        self.minimum_fee.max(worst.emptied_accounts).saturating_add(surcharge)
+        let first_tag = if account == sender { 0 } else { price };
+        let owed = first_tag.saturating_add(worst.emptied_accounts);
+        let surcharge = (price - 1).saturating_mul(worst.new_accounts + worst.other_units);
+        self.minimum_fee.max(owed).saturating_add(surcharge)
     }
 
     /// The part of a signed fee that the sender's balance must cover for the transaction to be included.

@@ -13,6 +13,7 @@ use super::format2::{self, Envelope};
 use super::identifier::Address;
 use super::invalid::{InvalidTransaction, require};
 use super::operation::verify;
+use super::tag::TagLink;
 
 const _: () = assert!(SIGNATURE_DOMAIN.len() == format2::SIGNATURE_DOMAIN.len());
 
@@ -68,6 +69,13 @@ impl UnsignedTransaction {
         let mut message = Self::new(sender, &terms, &action)?.message().to_vec();
         write_capacity(capacity, &mut message);
         Self::checked(message, 1)
+    }
+
+    /// Makes a transaction in format 2 append a tag, which needs protocol version 8.
+    pub fn with_tag(self, link: TagLink) -> Result<Self, InvalidTransaction> {
+        let AnyTransaction { sender, terms, action, capacity, envelope, .. } = self.decode()?;
+        let envelope = envelope.ok_or(InvalidTransaction::breaks("a tag needs format 2"))?;
+        Self::encode_format_2(sender, &terms, &Envelope { tag: Some(link), ..envelope }, &action, capacity)
     }
 
     fn encode_format_2(

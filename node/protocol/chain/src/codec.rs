@@ -9,6 +9,7 @@ use bizra_simplex::{
 };
 use bytes::Bytes;
 
+use crate::attestation::Signatures;
 use crate::batch::{BATCH_PAYLOAD_MAX_BYTES, Batch};
 
 // The first byte of a consensus message.
@@ -130,14 +131,16 @@ impl Reader {
 
     /// A certificate.
     pub fn certificate(&mut self) -> Result<Certificate, DecodeError> {
-        let vote = self.vote()?;
+        Ok(Certificate { vote: self.vote()?, signatures: self.signatures()? })
+    }
+
+    /// The signatures of a certificate, or attestations.
+    pub fn signatures(&mut self) -> Result<Signatures, DecodeError> {
         let count = usize::from(self.u16()?);
         if count > VALIDATORS_MAX {
             return Err(DecodeError::Bounds("certificate signers"));
         }
-        let signatures =
-            (0..count).map(|_| Ok((ValidatorIndex(self.u16()?), self.signature()?))).collect::<Result<_, _>>()?;
-        Ok(Certificate { vote, signatures })
+        (0..count).map(|_| Ok((ValidatorIndex(self.u16()?), self.signature()?))).collect()
     }
 
     /// A checkpoint.
@@ -239,6 +242,8 @@ pub trait Write {
     fn put_signed_vote(&mut self, vote: &SignedVote);
     /// A certificate.
     fn put_certificate(&mut self, certificate: &Certificate);
+    /// The signatures of a certificate, or attestations.
+    fn put_signatures(&mut self, signatures: &[(ValidatorIndex, Signature)]);
     /// A checkpoint.
     fn put_checkpoint(&mut self, checkpoint: &Checkpoint);
     /// A block.
@@ -265,8 +270,12 @@ impl Write for Vec<u8> {
 
     fn put_certificate(&mut self, certificate: &Certificate) {
         self.put_vote(&certificate.vote);
-        self.extend_from_slice(&(certificate.signatures.len() as u16).to_be_bytes());
-        for (signer, signature) in &certificate.signatures {
+        self.put_signatures(&certificate.signatures);
+    }
+
+    fn put_signatures(&mut self, signatures: &[(ValidatorIndex, Signature)]) {
+        self.extend_from_slice(&(signatures.len() as u16).to_be_bytes());
+        for (signer, signature) in signatures {
             self.extend_from_slice(&signer.0.to_be_bytes());
             self.extend_from_slice(&signature.0);
         }

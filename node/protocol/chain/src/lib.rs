@@ -4,12 +4,14 @@
 //!
 //! Codes such as E3 in the comments refer to the rules in `docs/protocol.md` in the repository.
 
+mod attestation;
 pub mod batch;
 pub mod codec;
 pub mod light;
 mod member;
 mod restart;
 
+pub use attestation::{Attested, BlockResult, Signatures};
 pub use batch::Batch;
 pub use member::{Member, PublicKey, validator_set, validators_hash};
 pub use restart::{RESTART_EPOCHS, Restart, Restarts};

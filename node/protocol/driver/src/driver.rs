@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 
 use bizra_chain::light::{Check, cutoff_max};
-use bizra_chain::{Batch, PublicKey, Restarts};
+use bizra_chain::{Attested, Batch, BlockResult, PublicKey, Restarts};
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Digest, Epoch, Height, Millis, View};
 use bizra_simplex::{
@@ -22,6 +22,7 @@ use bizra_simplex::{
 use bytes::Bytes;
 
 use crate::alignment::Alignment;
+use crate::attestations::Collection;
 use crate::availability::Availability;
 use crate::block_time::LeaderClock;
 use crate::bodies::{DecisionInputs, PendingBlock};
@@ -105,6 +106,11 @@ impl Settings {
     pub(crate) fn signed_bytes(&self, vote: &Vote) -> Vec<u8> {
         vote.signed_bytes(self.restarts.domain(self.genesis_hash, vote.epoch))
     }
+
+    /// The same for an attestation (H5).
+    pub(crate) fn attested_bytes(&self, result: &BlockResult) -> Vec<u8> {
+        result.signed_bytes(self.restarts.domain(self.genesis_hash, result.epoch))
+    }
 }
 
 /// An external event.
@@ -125,6 +131,8 @@ pub enum Input {
     BatchVerified(Digest, Batch, bool),
     /// The effects of the blocks up to this height are readable. A crash may lose them.
     Executed(Height),
+    /// An executed block has receipts, and this result (H5).
+    Result(BlockResult),
     /// The effects and checkpoints up to this executed height are written. It is required for each checkpoint and for
     /// the last block of each epoch, including one that a restart ends (E6).
     Sealed(Height),
@@ -161,6 +169,8 @@ pub struct Output {
     pub verify: Vec<Unverified>,
     /// Finalized blocks to execute, with consecutive heights. Respond with [`Input::Executed`] and [`Input::Sealed`].
     pub execute: Vec<Executable>,
+    /// The results that a quorum has attested, each once (H5).
+    pub attested: Vec<Attested>,
     /// When the next [`Input::Tick`] is due.
     pub wake: Option<Millis>,
     /// Payloads that this node may no longer submit, because its key has left the validator set, the node is fenced, or
@@ -245,6 +255,8 @@ pub struct Driver<D, K> {
     /// Blocks that need their bodies before this node can vote.
     pub(crate) undecided: BTreeMap<Digest, PendingBlock>,
     pub(crate) forwarding: Forwarding,
+    /// The attestations of the blocks that no finalized header covers yet.
+    pub(crate) attestations: BTreeMap<Height, Collection>,
     /// Equivocations that a block may still report (V7), by signing key and epoch.
     pub(crate) evidence: BTreeMap<(PublicKey, Epoch), ConflictingVotes>,
     pub(crate) next_sequence: u64,
@@ -301,6 +313,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             hinted: BTreeMap::new(),
             undecided: BTreeMap::new(),
             forwarding: Forwarding::default(),
+            attestations: BTreeMap::new(),
             evidence: recovered.evidence.into_iter().map(|(key, report)| ((key, report.of().0), report)).collect(),
             next_sequence: wall_milliseconds << SEQUENCE_BITS_PER_MILLISECOND,
             reminder: Reminder::default(),
@@ -412,6 +425,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 self.execution.note_executed(height, &mut self.data);
                 self.restrictions.update(self.now, height, self.disk.overdrawn());
             }
+            Input::Result(result) => self.attest(result),
             Input::Sealed(height) => self.execution.note_sealed(self.now, &self.disk, height)?,
         }
         Ok(())

@@ -141,6 +141,7 @@ fn messages() -> Vec<(&'static str, PeerMessage)> {
         ("fetch_chunk", PeerMessage::FetchChunk(Height(0x0a00), 1)),
         ("chunk", PeerMessage::Chunk(Height(0x0a00), 1, Bytes::from_static(b"items"))),
         ("retained", PeerMessage::Retained(Retained { oldest: Height(1), newest: Height(0x0a0b), is_archive: true })),
+        ("attestations", PeerMessage::Attestations(Height(0x0a0b), vec![(ValidatorIndex(2), Signature([0x88; 64]))])),
     ]
 }
 
@@ -168,6 +169,7 @@ fn is_golden(message: &PeerMessage) {
         | PeerMessage::Manifest(..)
         | PeerMessage::FetchChunk(..)
         | PeerMessage::Chunk(..)
+        | PeerMessage::Attestations(..)
         | PeerMessage::Retained(_) => {}
     }
 }

@@ -61,6 +61,8 @@
 //!   ([`Halt::Diverged`]). A block reaches [`Output::execute`] only after it and its bodies are synced.
 //! * **H4** (`block_time`) The vote for a block from the future waits for its time or its notarization. A leader whose
 //!   time was not reached falls back to the parent's. A leader follows a jump of its clock only once that has lasted.
+//! * **H5** (`attestations`) A validator signs the result of each block with receipts, and every node collects a quorum
+//!   of such signatures ([`Output::attested`]).
 //! * **E2** The next epoch starts once the boundary is final and its effects are written.
 //! * **E6** (`epochs`) A restart ends its epoch at the block that the owners chose, once that block is executed and
 //!   the node has checked the restart against its state ([`Disk::validators`]). Later votes use a new domain.
@@ -96,10 +98,12 @@
 //! | `HELD_MAX` hinted batches in `HINTS_INTERVAL` | A peer that makes others request nonexistent batches |
 //! | `WAITING_BLOCKS_MAX` finalized blocks without bodies | A peer that serves blocks and withholds their bodies |
 //! | `RANGE_BLOCKS_MAX`, `RANGE_INTERVAL` | Cheap requests with expensive responses |
+//! | One message of attestations for each peer and recent block | Signature checks and memory for invented attestations |
 //! | One highest vote for each key, one equivocation for each key and epoch | Unbounded signing by a validator |
 
 mod acceptance;
 mod alignment;
+mod attestations;
 mod availability;
 mod batch_rates;
 mod block_time;

@@ -99,6 +99,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             PeerMessage::FetchBatch(digest) => self.serve_batch(from, digest)?,
             PeerMessage::FetchRange(height) => self.serve_range(from, height)?,
             PeerMessage::Evidence(first, second) => self.receive_evidence(first, second),
+            PeerMessage::Attestations(height, signatures) => self.receive_attestations(from, height, signatures),
             PeerMessage::FetchHeld(digests) => self.serve_held(from, digests),
             PeerMessage::Held(digests) => {
                 if let Some(from) = self.roster().and_then(|roster| roster.validator(from)) {

@@ -75,6 +75,12 @@ impl Roster {
         self.nodes.get(usize::from(index.0)).copied().flatten()
     }
 
+    /// The known peers that hold the keys of the other validators.
+    pub(crate) fn other_nodes(&self) -> impl Iterator<Item = NodeIndex> {
+        let others = (0..self.members.len() as u16).map(ValidatorIndex).filter(|index| Some(*index) != self.me);
+        others.filter_map(|index| self.node(index))
+    }
+
     /// Returns a node's validator index in this epoch.
     pub(crate) fn validator(&self, node: NodeIndex) -> Option<ValidatorIndex> {
         let position = self.nodes.iter().position(|known| *known == Some(node))?;

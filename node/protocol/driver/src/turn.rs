@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use bizra_chain::Attested;
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Digest, Millis};
 use bizra_simplex::{Block, Certificate, Event, Message, Record, SignedVote, Token, Vote, VoteKind};
@@ -180,6 +181,11 @@ impl Turn {
     /// Reports two conflicting votes of one validator.
     pub(crate) fn report_evidence(&mut self, votes: (SignedVote, SignedVote)) {
         self.output.evidence.push(votes);
+    }
+
+    /// Reports a block whose result a quorum has attested (H5).
+    pub(crate) fn report_attested(&mut self, attested: Attested) {
+        self.output.attested.push(attested);
     }
 
     /// Reports a node that signed an invalid batch (D1).

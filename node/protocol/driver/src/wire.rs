@@ -6,7 +6,7 @@
 
 use bizra_chain::codec::{DecodeError, Reader, Write};
 use bizra_chain::light::Link;
-use bizra_chain::{Batch, PublicKey};
+use bizra_chain::{Batch, PublicKey, Signatures};
 use bizra_simplex::types::{Digest, Epoch, Height, View};
 use bizra_simplex::{Block, Certificate, Message, SignedVote};
 use bytes::Bytes;
@@ -55,6 +55,7 @@ mod tag {
     pub(super) const FETCH_HELD: u8 = 12;
     pub(super) const HELD: u8 = 13;
     pub(super) const EVIDENCE: u8 = 14;
+    pub(super) const ATTESTATIONS: u8 = 15;
     pub(super) const FETCH_BOUNDARIES: u8 = 32;
     pub(super) const BOUNDARIES: u8 = 33;
     pub(super) const FETCH_MANIFEST: u8 = 34;
@@ -103,6 +104,9 @@ pub enum PeerMessage {
     Status(Height),
     /// Two conflicting votes of one validator (V6).
     Evidence(SignedVote, SignedVote),
+    /// A validator's own attestation of the block at this height, or those of a quorum (H5). Older nodes do not know this
+    /// message, so it is sent only for blocks of protocol version 8 or later.
+    Attestations(Height, Signatures),
     /// Requests the subset of these batches that the receiver holds (D4).
     FetchHeld(Vec<Digest>),
     /// The response to [`PeerMessage::FetchHeld`]: the batches that the sender holds.
@@ -145,6 +149,7 @@ impl PeerMessage {
             Self::Range(blocks, held) => 16 + certificate(held) + blocks.iter().map(block).sum::<usize>(),
             Self::FetchHeld(digests) | Self::Held(digests) => 16 + 32 * digests.len(),
             Self::Evidence(..) => 256,
+            Self::Attestations(_, signatures) => 16 + 66 * signatures.len(),
             Self::HighestVote(..) => 160,
             Self::Boundaries(_, _, links) => {
                 let link =
@@ -194,6 +199,7 @@ impl PeerMessage {
             | Self::Status(_)
             | Self::Held(_)
             | Self::Evidence(..)
+            | Self::Attestations(..)
             | Self::Boundaries(..)
             | Self::Manifest(..)
             | Self::Chunk(..)
@@ -226,6 +232,7 @@ impl PeerMessage {
             Self::FetchHeld(..) => tag::FETCH_HELD,
             Self::Held(..) => tag::HELD,
             Self::Evidence(..) => tag::EVIDENCE,
+            Self::Attestations(..) => tag::ATTESTATIONS,
             Self::FetchBoundaries(..) => tag::FETCH_BOUNDARIES,
             Self::Boundaries(..) => tag::BOUNDARIES,
             Self::FetchManifest(..) => tag::FETCH_MANIFEST,
@@ -266,6 +273,10 @@ impl PeerMessage {
             Self::Evidence(first, second) => {
                 bytes.put_signed_vote(first);
                 bytes.put_signed_vote(second);
+            }
+            Self::Attestations(height, signatures) => {
+                bytes.extend_from_slice(&height.0.to_be_bytes());
+                bytes.put_signatures(signatures);
             }
             Self::Boundaries(oldest, epoch, links) => {
                 bytes.extend_from_slice(&oldest.0.to_be_bytes());
@@ -325,6 +336,7 @@ impl PeerMessage {
             tag::FETCH_HELD => Self::FetchHeld(read_digests(&mut reader)?),
             tag::HELD => Self::Held(read_digests(&mut reader)?),
             tag::EVIDENCE => Self::Evidence(reader.signed_vote()?, reader.signed_vote()?),
+            tag::ATTESTATIONS => Self::Attestations(Height(reader.u64()?), reader.signatures()?),
             tag::FETCH_BOUNDARIES => Self::FetchBoundaries(Epoch(reader.u64()?)),
             tag::BOUNDARIES => read_boundaries(&mut reader)?,
             tag::FETCH_MANIFEST => Self::FetchManifest(Height(reader.u64()?)),
@@ -536,6 +548,8 @@ mod tests {
             prop::collection::vec(digest(), 0..HELD_MAX).prop_map(PeerMessage::FetchHeld),
             prop::collection::vec(digest(), 0..HELD_MAX).prop_map(PeerMessage::Held),
             (vote(), vote()).prop_map(|(first, second)| PeerMessage::Evidence(first, second)),
+            (any::<u64>(), certificate())
+                .prop_map(|(height, certificate)| PeerMessage::Attestations(Height(height), certificate.signatures)),
             any::<u64>().prop_map(|epoch| PeerMessage::FetchBoundaries(Epoch(epoch))),
             (any::<u64>(), any::<u64>(), prop::collection::vec(links(), 0..3))
                 .prop_map(|(oldest, epoch, links)| PeerMessage::Boundaries(Height(oldest), Epoch(epoch), links)),

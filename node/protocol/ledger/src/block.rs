@@ -359,7 +359,13 @@ fn plan(
             }
         };
         let Terms { nonce, fee, expiry_height, .. } = terms;
-        steps.push(Step { sender: slot, nonce, fee, expiry_height, action, envelope });
+        let step = Step { sender: slot, nonce, fee, expiry_height, action, envelope };
+
+        if let Some(link) = step.tag() {
+            accounts.mention(link.account);
+            mentions.tagged_accounts.insert(link.account);
+        }
+        steps.push(step);
     }
 
     entries.prefetch(&mentions.into_keys())?;

@@ -20,7 +20,7 @@
 //! therefore cost one unit, held or paid, that cannot be reused to create another account. A transfer also fails if it
 //! would create an account beyond the limit, or if the sender cannot pay the charge for it. A nonce is consumed once, so
 //! the same bytes execute once, without any lookup of old receipts. [`crate::atomic`] has the rules and charges of
-//! atomic transactions.
+//! atomic transactions, and [`crate::tags`] those of tags.
 
 use crate::account_keys::is_authorized;
 use crate::account_limit::{Growth, Purpose};
@@ -30,11 +30,12 @@ use crate::effect::Effect;
 use crate::failure::Failure;
 use crate::fee::{FeeMeter, fee_due};
 use crate::stored::StorageError;
+use crate::tags;
 use crate::validator::{Domain, Entries, EntryKey, OperationContext, OperationError, Registry, StakeTotals};
 use bizra_proto::capacity::Capacity;
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::Epoch;
-use bizra_transaction::{Address, Ballot, Envelope, FeeClass, Operation, PartyAction};
+use bizra_transaction::{Address, Ballot, Envelope, FeeClass, Operation, PartyAction, TagLink};
 
 /// The fields of a transaction that execution needs.
 #[derive(Debug)]
@@ -56,6 +57,10 @@ pub struct Step {
 impl Step {
     pub(crate) fn signers<'a>(&'a self, sender: &'a Address) -> &'a [Address] {
         self.envelope.as_ref().map_or(std::slice::from_ref(sender), |envelope| &envelope.signers)
+    }
+
+    pub(crate) fn tag(&self) -> Option<TagLink> {
+        self.envelope.as_ref()?.tag
     }
 
     /// The sender of an operation or a ballot.
@@ -201,13 +206,24 @@ pub fn apply<E: Entries>(
         return Ok(Verdict::Skipped(reason));
     }
 
-    let due = context.fee_due(step);
-    let mut sender = step.charged_sender(due, accounts)?;
-    let mut meter = FeeMeter::new(step.fee, due);
-    let failure = perform_action(step, sender, &mut meter, accounts, context)?;
-    if failure == Some(Failure::BlockBusy) && !context.turn.rules.legacy.pools_proof_checks {
-        return Ok(Verdict::Skipped(Skip::Busy));
-    }
+    let mut meter = FeeMeter::new(step.fee, context.fee_due(step));
+    let mut sender = step.charged_sender(meter.paid(), accounts)?;
+    let tag = step.tag().map(|link| tags::accept(link, step, &mut sender, &mut meter, accounts, context)).transpose();
+    let due = meter.paid();
+
+    let failure = match tag {
+        Err(error) => Some(error.into_failure()?),
+        Ok(tag) => {
+            let failure = perform_action(step, sender, &mut meter, accounts, context)?;
+            if failure == Some(Failure::BlockBusy) && !context.turn.rules.legacy.pools_proof_checks {
+                return Ok(Verdict::Skipped(Skip::Busy));
+            }
+            if let Some(tag) = tag.filter(|_| failure.is_none() || !planted(Bug::FailureUntagged)) {
+                tag.write(context.turn.entries)?;
+            }
+            failure
+        }
+    };
 
     if failure.is_some() {
         if planted(Bug::FeeWithoutNonce) {
@@ -279,7 +295,8 @@ pub(crate) fn is_signed_by_sender<E: Entries>(
     let has_format_2 = !turn.rules.legacy.lacks_format_2 || planted(Bug::Format2BeforeEpoch);
     if let Some(envelope) = &step.envelope {
         let is_for_chain = has_format_2 && envelope.genesis_hash == (turn.domain)(Epoch(0));
-        if !is_for_chain {
+        let has_early_tag = envelope.tag.is_some() && turn.rules.legacy.lacks_tags;
+        if !is_for_chain || has_early_tag {
             return Ok(false);
         }
     }
@@ -362,8 +379,9 @@ fn transfer<E: Entries>(
     let Some(remaining) = sender.balance.checked_sub(amount) else {
         return Ok(Some(Failure::InsufficientBalance));
     };
-    let empties_sender = remaining == 0 && amount > 0 && recipient != step.sender;
     sender.balance = remaining;
+
+    let empties_sender = remaining == 0 && amount > 0 && recipient != step.sender;
     if empties_sender
         && !context.turn.rules.legacy.empties_for_free
         && let Err(failure) = meter.count_emptied(&mut sender.balance)

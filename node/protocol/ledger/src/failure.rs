@@ -85,11 +85,15 @@ pub enum Failure {
     NewKeyUnsigned = 39,
     /// The sender cannot pay for a new account, holding, asset or key list.
     EntryChargeUnpaid = 40,
+    /// The tag does not follow the current head of its account's list. It was not appended.
+    TagStale = 41,
+    /// Too few keys of the tag's account signed, or its first tag lacks room or its fee. It was not appended.
+    TagRefused = 42,
 }
 
 impl Failure {
     /// Every failure, in order of its number.
-    pub const ALL: [Self; 40] = [
+    pub const ALL: [Self; 42] = [
         Self::BadNonce,
         Self::Expired,
         Self::InsufficientBalance,
@@ -130,11 +134,18 @@ impl Failure {
         Self::CapExceeded,
         Self::NewKeyUnsigned,
         Self::EntryChargeUnpaid,
+        Self::TagStale,
+        Self::TagRefused,
     ];
 
     /// Looks up a failure by its code.
     pub fn from_number(number: u8) -> Option<Self> {
         Self::ALL.into_iter().find(|&failure| failure as u8 == number)
+    }
+
+    /// True if a transaction that fails for this reason has still appended its tag, and so decided its ID (A10).
+    pub fn appends_tag(self) -> bool {
+        !matches!(self, Self::TagStale | Self::TagRefused)
     }
 
     /// Stable name for clients and metrics.
@@ -180,6 +191,8 @@ impl Failure {
             Self::CapExceeded => "CapExceeded",
             Self::NewKeyUnsigned => "NewKeyUnsigned",
             Self::EntryChargeUnpaid => "EntryChargeUnpaid",
+            Self::TagStale => "TagStale",
+            Self::TagRefused => "TagRefused",
         }
     }
 }

@@ -18,7 +18,8 @@ pub(crate) struct FeeMeter {
     cap: u64,
     /// The fee so far, without the charge for entries.
     paid: u64,
-    emptied_accounts: u64,
+    /// What the fee must cover apart from the minimum: emptied accounts, and the entry of a first tag.
+    owed: u64,
     /// The part of the charge for entries that exceeds their cost at the price of 1.
     surcharge: u64,
 }
@@ -27,23 +28,27 @@ impl FeeMeter {
     /// Starts with the fee that the sender has paid for the inclusion.
     pub(crate) fn new(cap: u64, due: u64) -> Self {
         assert!(due <= cap, "no transaction pays more than it has signed");
-        Self { cap, paid: due, emptied_accounts: 0, surcharge: 0 }
+        Self { cap, paid: due, owed: 0, surcharge: 0 }
     }
 
     pub(crate) fn paid(self) -> u64 {
         self.paid
     }
 
-    /// Counts an account that is emptied and stays in the state. Each takes one unit of the fee, which rises at the
-    /// expense of the sender's `balance` if it has none left.
+    /// Counts an account that is emptied and stays in the state, which takes one unit of the fee.
     pub(crate) fn count_emptied(&mut self, balance: &mut u64) -> Result<(), Failure> {
-        self.emptied_accounts += 1;
-        if self.emptied_accounts <= self.paid {
-            return Ok(());
-        }
+        self.take(1, balance)
+    }
 
-        self.paid += 1;
-        *balance = balance.checked_sub(1).filter(|_| self.is_within_cap()).ok_or(Failure::FeeRequired)?;
+    /// Takes this amount of the fee, which rises at the expense of the sender's `balance` if too little is left. A failure
+    /// changes nothing.
+    pub(crate) fn take(&mut self, amount: u64, balance: &mut u64) -> Result<(), Failure> {
+        let owed = self.owed.checked_add(amount).ok_or(Failure::FeeRequired)?;
+        let raised = Self { owed, paid: self.paid.max(owed), ..*self };
+
+        let remaining = balance.checked_sub(raised.paid - self.paid);
+        *balance = remaining.filter(|_| raised.is_within_cap()).ok_or(Failure::FeeRequired)?;
+        *self = raised;
         Ok(())
     }
 

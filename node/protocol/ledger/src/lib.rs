@@ -28,6 +28,7 @@ mod rejection;
 pub mod retry;
 mod stored;
 mod summary;
+mod tags;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod validator;
@@ -51,6 +52,7 @@ pub use receipt::Receipt;
 pub use rejection::RejectionReason;
 pub use stored::{Fields, StorageError};
 pub use summary::{BlockSummary, checkpoint_of, covered, decode_checkpoint, encode_checkpoint};
+pub use tags::TagList;
 pub use validator::{
     Ballots, CutoffOutcome, Domain, EarlyCutoffs, Entries, EntryKey, LeaderRecord, Member, OperationContext,
     OperationError, OwnerState, Probation, ProofChecks, RECENT_BLOCKS, Registry, Report, SETS_MAX, SideEffects, Stake,

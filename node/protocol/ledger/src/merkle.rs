@@ -50,19 +50,23 @@ pub fn root(leaves: &[Digest]) -> Digest {
     level.pop().unwrap_or_default()
 }
 
-/// The siblings from a leaf up to the root; `None` if there is no such leaf.
-pub fn path(leaves: &[Digest], mut index: usize) -> Option<Vec<Digest>> {
-    leaves.get(index)?;
+/// All levels of a tree below its root, from which any number of paths can be read.
+#[derive(Debug)]
+pub struct Tree(Vec<Vec<Digest>>);
 
-    let mut level = leaves.to_vec();
-    let mut path = Vec::new();
-    while level.len() > 1 {
-        let sibling = index ^ 1;
-        path.extend(level.get(sibling));
-        level = parents(&level);
-        index /= 2;
+impl Tree {
+    /// Builds the tree over leaf hashes.
+    pub fn new(leaves: Vec<Digest>) -> Self {
+        let next = |level: &Vec<Digest>| (level.len() > 2).then(|| parents(level));
+        Self(std::iter::successors(Some(leaves), next).collect())
     }
-    Some(path)
+
+    /// The siblings from a leaf up to the root; `None` if there is no such leaf.
+    pub fn path(&self, index: usize) -> Option<Vec<Digest>> {
+        self.0.first()?.get(index)?;
+        let sibling = |(depth, level): (usize, &Vec<Digest>)| level.get((index >> depth) ^ 1).copied();
+        Some(self.0.iter().enumerate().filter_map(sibling).collect())
+    }
 }
 
 /// Computes the root that a path leads to from leaf `index` of `count`. Returns `None` if the path has the wrong length
@@ -112,8 +116,9 @@ mod tests {
         for count in 1..40 {
             let leaves = leaves(count);
             let root = root(&leaves);
+            let tree = Tree::new(leaves.clone());
             for index in 0..count {
-                let steps = path(&leaves, usize::from(index)).unwrap();
+                let steps = tree.path(usize::from(index)).unwrap();
                 let leads = |leaf, index: u8, count: u8, path: &[Digest]| {
                     climb(leaf, index.into(), count.into(), path) == Some(root)
                 };
@@ -123,7 +128,7 @@ mod tests {
                 assert!(!leads(leaves[usize::from(index)], index, count, &[&steps[..], &[root]].concat()));
                 assert!(steps.is_empty() || !leads(leaves[usize::from(index)], index, count, &steps[1..]));
             }
-            assert!(path(&leaves, usize::from(count)).is_none());
+            assert!(tree.path(usize::from(count)).is_none());
         }
     }
 }

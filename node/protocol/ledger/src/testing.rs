@@ -13,7 +13,7 @@ use bizra_transaction::{Address, KeyList, TraceId, TransactionId};
 
 use crate::{
     Account, BlockAccounts, BlockEnvironment, Domain, EntryKey, Executed, Member, Ordered, Origin, OwnerState,
-    RECENT_BLOCKS, Receipt, Registry, StakeTotals, State, StorageError, Sums, ValidatorSetRecord,
+    RECENT_BLOCKS, Receipt, Registry, StakeTotals, State, StorageError, Sums, TagList, ValidatorSetRecord,
 };
 
 /// The digest that a key proof must name, whichever recent block it refers to.
@@ -179,6 +179,12 @@ impl MemoryChain {
     /// Returns the keys of an account, if it has set any.
     pub fn keys(&self, address: Address) -> Option<KeyList> {
         KeyList::decode(self.stored.entries.get(&EntryKey::of(Domain::Keys, address))?)
+    }
+
+    /// Returns what the state holds of an account's tags.
+    pub fn tags(&self, account: Address) -> TagList {
+        let stored = self.stored.entries.get(&TagList::key(account));
+        TagList::decode(stored.map(Vec::as_slice)).expect("execution wrote the entry")
     }
 
     /// Returns a node's response to `GetValidator`.

@@ -59,6 +59,10 @@ pub struct Legacy {
     pub charges_any_change: bool,
     /// A validator that joins by approval is not on probation (E8).
     pub approval_skips_probation: bool,
+    /// Transactions have no tags (A10).
+    pub lacks_tags: bool,
+    /// Validators do not attest the results of blocks, so only a header proves an outcome (H5).
+    pub lacks_attestations: bool,
 }
 
 impl Legacy {
@@ -95,6 +99,8 @@ impl Legacy {
             charges_whole_fee: version.is_before(Protocol::V8),
             charges_any_change: version.is_before(Protocol::V8),
             approval_skips_probation: version.is_before(Protocol::V8),
+            lacks_tags: version.is_before(Protocol::V8),
+            lacks_attestations: version.is_before(Protocol::V8),
         }
     }
 }

@@ -275,6 +275,12 @@ planted_bugs! {
     ClaimNotAwaited = "claim_not_awaited",
     /// S7: a validator whose database is behind its signing record reports its height.
     RecordDisbelieved = "record_disbelieved",
+    /// A10: a head covers only the latest tag.
+    HeadOfLastTag = "head_of_last_tag",
+    /// A10: a transaction appends a tag without the keys of its account.
+    TagUnauthorized = "tag_unauthorized",
+    /// A10: a transaction whose actions fail appends no tag.
+    FailureUntagged = "failure_untagged",
     /// Retry rule: a node reports expiry before it looks for a receipt.
     ExpiryBeforeReceipt = "expiry_before_receipt",
     /// Retry rule: a node without the history takes a missing receipt as proof.

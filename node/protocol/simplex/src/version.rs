@@ -31,7 +31,8 @@ pub enum Protocol {
     V6 = 6,
     /// A validator change ends the epoch early (E9).
     V7 = 7,
-    /// What is stored is paid for, the fee is a cap, and a quorum acts at once (D8 to D10, A9, E3, E4, E8, E9).
+    /// What is stored is paid for, the fee is a cap, a quorum acts at once, IDs are on the chain, and outcomes are
+    /// attested (D8 to D10, A9, A10, E3, E4, E8, E9, H5).
     V8 = 8,
 }
 
@@ -91,6 +92,11 @@ impl Rules {
     /// True if a transaction's fee is the most that it pays, instead of what it pays (A9).
     pub fn caps_fees(self) -> bool {
         !self.legacy.charges_whole_fee
+    }
+
+    /// True if a transaction may have a tag (A10).
+    pub fn has_tags(self) -> bool {
+        !self.legacy.lacks_tags
     }
 
     /// Returns the thresholds against which the changes at one boundary are measured. They must be unable to halt the

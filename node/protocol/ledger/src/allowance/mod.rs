@@ -9,7 +9,7 @@ mod guard;
 use std::collections::BTreeMap;
 
 use bizra_simplex::planted::{Bug, planted};
-use bizra_transaction::{Address, EXEMPTION_ALLOWANCE_MIN};
+use bizra_transaction::{Address, EXEMPTION_ALLOWANCE_MIN, allowance_covers_exemption};
 
 use crate::stored::{Fields, StorageError};
 use crate::validator::{Domain, Entries, EntryKey};
@@ -61,7 +61,7 @@ impl Allowances {
 
     /// True if a node admits such a transaction.
     pub fn admits_exemption(&self, owner: Address) -> bool {
-        self.of(owner) >= EXEMPTION_ALLOWANCE_MIN
+        allowance_covers_exemption(Some(self.of(owner)))
     }
 
     /// Charges the owner of a batch's origin for a transaction that a block has skipped.

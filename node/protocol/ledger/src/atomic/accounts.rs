@@ -1,9 +1,9 @@
 //! The atomic actions that change accounts: payments of the coin, and key changes.
 
-use bizra_transaction::{Address, KeyList};
+use bizra_transaction::{Address, KeyList, RECORD_UNITS};
 
 use super::require;
-use super::stage::{RECORD_UNITS, Stage};
+use super::stage::Stage;
 use crate::account_keys::decode_keys;
 use crate::account_limit::Purpose;
 use crate::accounts::Account;

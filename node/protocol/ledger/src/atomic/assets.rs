@@ -1,10 +1,10 @@
 //! The rules of issued assets (A4).
 
 use bizra_simplex::planted::{Bug, planted};
-use bizra_transaction::{Address, AssetDefinition, AssetId, Powers, Roles};
+use bizra_transaction::{Address, AssetDefinition, AssetId, Powers, RECORD_UNITS, Roles};
 
 use super::require;
-use super::stage::{RECORD_UNITS, Stage};
+use super::stage::Stage;
 use crate::account_limit::Purpose;
 use crate::asset::{Asset, Holding};
 use crate::effect::Effect;

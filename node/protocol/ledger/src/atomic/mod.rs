@@ -21,20 +21,23 @@ use crate::execution::{ExecutionContext, Step};
 use crate::failure::Failure;
 use crate::fee::FeeMeter;
 use crate::stored::StorageError;
+use crate::tags::TagList;
 use crate::validator::{Entries, EntryKey, OperationError};
 use stage::Stage;
 
-/// The assets and holdings that a block may read.
+/// The assets, holdings and lists of tags that a block may read.
 #[derive(Default)]
 pub(crate) struct Mentions {
     assets: HashSet<AssetId>,
     holdings: HashSet<(AssetId, Address)>,
+    pub(crate) tagged_accounts: HashSet<Address>,
 }
 
 impl Mentions {
     pub(crate) fn into_keys(self) -> Vec<EntryKey> {
         let holdings = self.holdings.into_iter().map(|(asset, holder)| Holding::key(asset, holder));
-        self.assets.into_iter().map(Asset::key).chain(holdings).collect()
+        let tags = self.tagged_accounts.into_iter().map(TagList::key);
+        self.assets.into_iter().map(Asset::key).chain(holdings).chain(tags).collect()
     }
 }
 

@@ -16,9 +16,6 @@ use crate::validator::{Entries, EntryKey, OperationError};
 /// The number of accounts that a holding counts as, for the price and for the limit.
 const HOLDING_UNITS: u64 = 1;
 
-/// The same for an asset or a key list, which is several times larger.
-pub(super) const RECORD_UNITS: u64 = 8;
-
 /// A few changed values. A transaction changes at most a few dozen, so a search is faster than hashing.
 struct Changes<K, V>(Vec<(K, V)>);
 

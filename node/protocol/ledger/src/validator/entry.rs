@@ -60,6 +60,8 @@ pub enum Domain {
     Punished = b'x',
     /// The last epoch in which a block reported a consensus key, by key.
     Reported = b'y',
+    /// The count and the head of an account's tags, by address (A10). It sorts after the domains that are scanned.
+    Tags = b'z',
 }
 
 /// Key of a state entry: its domain and 32 bytes. The fixed size makes the boundary between key and value unambiguous.
@@ -100,9 +102,14 @@ impl EntryKey {
         id
     }
 
+    /// True if the entry is of this kind.
+    pub fn is_in(&self, domain: Domain) -> bool {
+        self.0[0] == domain as u8
+    }
+
     /// Returns the address if this is the key of an account.
     pub fn account(&self) -> Option<Address> {
-        (self.0[0] == Domain::Account as u8).then(|| Address(self.id()))
+        self.is_in(Domain::Account).then(|| Address(self.id()))
     }
 }
 
