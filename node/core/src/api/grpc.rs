@@ -231,9 +231,7 @@ impl Ledger for LedgerService {
         self.query("GetTransaction", request, async |request| {
             let id = TransactionId(fixed(&request.transaction_id, "a transaction id")?);
             let wait = Duration::from_millis(request.wait_milliseconds.into());
-            let found = self.api.transaction(id, wait).await?;
-            let transaction = found.encoded.map_or_default(Vec::from);
-            Ok(v1::GetTransactionResponse { receipt: Some(found.receipt.into()), transaction })
+            Ok(self.api.transaction(id, wait).await?.into())
         })
         .await
     }
@@ -299,6 +297,20 @@ impl Ledger for LedgerService {
             Ok(self.api.proof(id).await?.into())
         })
         .await
+    }
+
+    async fn get_outcomes(
+        &self,
+        request: Request<v1::GetOutcomesRequest>,
+    ) -> Result<Response<v1::GetOutcomesResponse>, Status> {
+        self.query("GetOutcomes", request, async |request| Ok(self.api.outcomes(request).await?)).await
+    }
+
+    async fn get_genesis(
+        &self,
+        request: Request<v1::GetGenesisRequest>,
+    ) -> Result<Response<v1::GetGenesisResponse>, Status> {
+        self.query("GetGenesis", request, async |request| Ok(self.api.genesis_page(request.offset).await?)).await
     }
 
     async fn get_epoch_links(

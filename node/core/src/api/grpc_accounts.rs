@@ -1,8 +1,8 @@
-//! The Accounts service, which reads many accounts in one call.
+//! The Accounts service, which reads many accounts in one call, and their tags.
 
 use bizra_ledger::Account;
 use bizra_proto::v1::accounts_server::Accounts;
-use bizra_proto::v1::{AccountState, GetAccountsRequest, GetAccountsResponse};
+use bizra_proto::v1::{self, AccountState, GetAccountsRequest, GetAccountsResponse};
 use bizra_transaction::Address;
 use tonic::{Request, Response, Status};
 
@@ -23,6 +23,25 @@ impl Accounts for LedgerService {
 
             let message = |Account { balance, nonce, .. }| AccountState { balance, nonce };
             Ok(GetAccountsResponse { accounts: accounts.into_iter().map(message).collect() })
+        })
+        .await
+    }
+
+    async fn list_tags(&self, request: Request<v1::ListTagsRequest>) -> Result<Response<v1::ListTagsResponse>, Status> {
+        self.query("ListTags", request, async |v1::ListTagsRequest { address, from }| {
+            Ok(self.api.tags(Address(fixed(&address, "an address")?), from).await?)
+        })
+        .await
+    }
+
+    async fn list_tagged_transactions(
+        &self,
+        request: Request<v1::ListTaggedTransactionsRequest>,
+    ) -> Result<Response<v1::ListTaggedTransactionsResponse>, Status> {
+        self.query("ListTaggedTransactions", request, async |request| {
+            let account = Address(fixed(&request.address, "an address")?);
+            let found = self.api.tagged_transactions(account, request.from, request.limit.max(1)).await?;
+            Ok(v1::ListTaggedTransactionsResponse { transactions: found.into_iter().map(Into::into).collect() })
         })
         .await
     }

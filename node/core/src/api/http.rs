@@ -19,7 +19,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::Api;
 use super::problem::Problem;
-use super::queries::{FinalizedBlock, QueryError, WAIT_MAX};
+use super::queries::{FinalizedBlock, FinalizedTransaction, QueryError, WAIT_MAX};
 use super::{CapacityBody, PolicyBody, PowerLimitBody};
 use crate::block_store::BlockView;
 use crate::state::{InclusionProof, OwnerState};
@@ -78,20 +78,23 @@ pub(super) async fn transaction(
     let id = path_id(id)?;
     let Query(query) = query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
     let wait = Duration::from_millis(query.wait_milliseconds).min(WAIT_MAX);
-    let found = api.transaction(id, wait).await?;
+    Ok(Json(api.transaction(id, wait).await?.into()))
+}
 
-    let receipt = found.receipt;
-    Ok(Json(TransactionBody {
-        id: receipt.id.to_string(),
-        height: receipt.height,
-        index: receipt.index,
-        status: receipt.failure.map_or("Applied", |_| "Failed"),
-        failure: receipt.failure.map(crate::state::Failure::reason),
-        failed_action: receipt.failed_action,
-        trace_id: receipt.trace.to_string(),
-        memo: found.encoded.as_deref().and_then(crate::util::memo::of).map(hex::encode),
-        transaction: found.encoded.map(hex::encode),
-    }))
+impl From<FinalizedTransaction> for TransactionBody {
+    fn from(FinalizedTransaction { receipt, encoded }: FinalizedTransaction) -> Self {
+        Self {
+            id: receipt.id.to_string(),
+            height: receipt.height,
+            index: receipt.index,
+            status: receipt.failure.map_or("Applied", |_| "Failed"),
+            failure: receipt.failure.map(crate::state::Failure::reason),
+            failed_action: receipt.failed_action,
+            trace_id: receipt.trace.to_string(),
+            memo: encoded.as_deref().and_then(crate::util::memo::of).map(hex::encode),
+            transaction: encoded.map(hex::encode),
+        }
+    }
 }
 
 #[derive(Serialize, ToSchema)]

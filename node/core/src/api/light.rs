@@ -102,19 +102,6 @@ impl Api {
             None => Err(QueryError::NotFound("no finalized header names this checkpoint")),
         }
     }
-
-    /// Like [`Self::read`], for a query that can also fail for other reasons than the storage.
-    async fn read_query<T: Send + 'static>(
-        &self,
-        query: impl FnOnce(&Self) -> Result<T, QueryError> + Send + 'static,
-    ) -> Result<T, QueryError> {
-        self.read(move |api| match query(api) {
-            // `read` logs the storage errors.
-            Err(QueryError::Storage(error)) => Err(error),
-            result => Ok(result),
-        })
-        .await?
-    }
 }
 
 /// An epoch link. The decoded fields are informational; only the encoded link is authoritative.

@@ -10,6 +10,8 @@ mod batch;
 mod events;
 mod explorer;
 mod fairness;
+#[allow(unused_qualifications, reason = "caused by utoipa's macros")]
+mod genesis;
 mod grpc;
 mod grpc_accounts;
 mod grpc_events;
@@ -27,6 +29,8 @@ mod json;
 mod light;
 mod link_changes;
 mod metrics;
+#[allow(unused_qualifications, reason = "caused by utoipa's macros")]
+mod outcomes;
 mod parameters;
 mod policy;
 mod problem;
@@ -36,6 +40,8 @@ mod read_model;
 mod routes;
 mod shutdown;
 mod statements;
+#[allow(unused_qualifications, reason = "caused by utoipa's macros")]
+mod tags;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
@@ -48,6 +54,7 @@ pub use assets::http::{AccountKeysBody, AssetBody, HoldingBody};
 pub use http::{AccountBody, MemberBody};
 pub use policy::{CapacityBody, PolicyBody, PowerLimitBody};
 
+use std::path::Path;
 use std::sync::Arc;
 
 use bizra_simplex::types::Digest;
@@ -62,7 +69,7 @@ use crate::block_store::BlockReader;
 use crate::event_store::EventLog;
 use crate::mempool::TransactionPool;
 use crate::monitoring::{StatusHandle, Traces};
-use crate::state::LedgerReader;
+use crate::state::{LedgerReader, RecentOutcomes};
 
 pub use bizra_proto::codec::ADDRESSES_MAX;
 pub use events::event_json;
@@ -98,8 +105,10 @@ pub enum ApiError {
 pub struct Api {
     chain: ChainId,
     genesis_hash: Digest,
+    genesis_file: Option<Arc<Path>>,
     pool: TransactionPool,
     ledger: LedgerReader,
+    outcomes: RecentOutcomes,
     blocks: Arc<dyn BlockReader>,
     link_changes: LinkChanges,
     events: EventLog,
@@ -130,8 +139,10 @@ impl Api {
         Self {
             chain,
             genesis_hash,
+            genesis_file: None,
             pool,
             ledger,
+            outcomes: RecentOutcomes::default(),
             blocks,
             link_changes: LinkChanges::default(),
             events,
@@ -151,6 +162,18 @@ impl Api {
     #[must_use]
     pub fn with_history(self, history: Option<Channel>) -> Self {
         Self { history, ..self }
+    }
+
+    /// Serves the genesis from this file.
+    #[must_use]
+    pub fn with_genesis_file(self, path: &Path) -> Self {
+        Self { genesis_file: Some(path.into()), ..self }
+    }
+
+    /// Proves the receipts of the latest blocks by their attestations.
+    #[must_use]
+    pub fn with_outcomes(self, outcomes: RecentOutcomes) -> Self {
+        Self { outcomes, ..self }
     }
 
     /// Rejects queries about the latest state while the node is not current.

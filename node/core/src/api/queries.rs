@@ -10,7 +10,7 @@ use bizra_ledger::{Payload, ValidatorSetRecord};
 use bizra_proto::capacity::Capacity;
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
-use bizra_proto::v1::Freshness;
+use bizra_proto::v1::{self, Freshness};
 use bizra_simplex::Checkpoint;
 use bizra_simplex::types::{Digest, Height};
 use bizra_transaction::{Address, TransactionId};
@@ -93,6 +93,12 @@ pub(super) struct FinalizedTransaction {
     pub(super) encoded: Option<Bytes>,
 }
 
+impl From<FinalizedTransaction> for v1::GetTransactionResponse {
+    fn from(FinalizedTransaction { receipt, encoded }: FinalizedTransaction) -> Self {
+        Self { receipt: Some(receipt.into()), transaction: encoded.map_or_default(Vec::from) }
+    }
+}
+
 /// A finalized block and how many transactions it executed.
 pub(super) struct FinalizedBlock {
     pub(super) block: BlockView,
@@ -146,6 +152,19 @@ impl Api {
             tracing::error!(%error, "cannot read the database for a request");
             QueryError::Storage(error)
         })
+    }
+
+    /// Like [`Self::read`], for a query that can also fail for other reasons than the storage.
+    pub(super) async fn read_query<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&Self) -> Result<T, QueryError> + Send + 'static,
+    ) -> Result<T, QueryError> {
+        self.read(move |api| match query(api) {
+            // `read` logs the storage errors.
+            Err(QueryError::Storage(error)) => Err(error),
+            result => Ok(result),
+        })
+        .await?
     }
 
     /// Fails unless the node is current.
@@ -272,8 +291,11 @@ impl Api {
         Ok(self.read(|api| api.ledger.parameters()).await?.stake_per_power)
     }
 
-    /// The validator set of an epoch, by default the one computed last.
+    /// The validator set of an epoch, by default the one computed last, which only a current node serves.
     pub(super) async fn validator_set(&self, epoch: Option<u64>) -> Result<ValidatorSetRecord, QueryError> {
+        if epoch.is_none() {
+            self.ensure_current().await?;
+        }
         let set = self.read(move |api| api.ledger.validator_set(epoch)).await?;
         set.ok_or(QueryError::NotFound("no validator set of this epoch is kept"))
     }
@@ -339,16 +361,21 @@ impl Api {
     }
 
     /// Ids of all transactions a block orders; `None` if a body was pruned.
-    fn ordered_transactions(&self, height: u64) -> Result<Option<Vec<TransactionId>>, StorageError> {
+    pub(super) fn ordered_transactions(&self, height: u64) -> Result<Option<Vec<TransactionId>>, StorageError> {
+        Ok(self.ordered_bytes(height)?.map(|all| all.iter().map(|bytes| TransactionId::of(bytes)).collect()))
+    }
+
+    /// All transactions that a block orders; `None` if a body was pruned.
+    pub(super) fn ordered_bytes(&self, height: u64) -> Result<Option<Vec<Bytes>>, StorageError> {
         let Some(block) = self.blocks.block(Height(height))? else { return Ok(None) };
-        let mut ids = Vec::new();
+        let mut transactions = Vec::new();
         for batch in &block.header.batches {
             let Some(body) = self.blocks.batch(batch)? else { return Ok(None) };
             let payload = Payload::parse(&body.payload)
                 .map_err(|error| StorageError::Corrupt(format!("batch {batch} of block {height}: {error}")))?;
-            ids.extend(payload.entries().map(|entry| TransactionId::of(entry.transaction)));
+            transactions.extend(payload.entries().map(|entry| body.payload.slice_ref(entry.transaction)));
         }
-        Ok(Some(ids))
+        Ok(Some(transactions))
     }
 
     /// At most `limit` finalized blocks from `from` upwards; from the end of the chain if `from` is `None`.

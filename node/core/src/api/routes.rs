@@ -27,8 +27,8 @@ use super::queries::WAIT_MAX;
 use super::shutdown::{end_of_grace_period, wait_for_stop};
 use super::trace::TRACEPARENT;
 use super::{
-    Api, ApiError, ApiMetrics, assets, batch, explorer, fairness, history, http, http_events, http_submissions, light,
-    statements,
+    Api, ApiError, ApiMetrics, assets, batch, explorer, fairness, genesis, history, http, http_events,
+    http_submissions, light, outcomes, statements, tags,
 };
 use crate::connections::ClientListener;
 
@@ -96,6 +96,8 @@ pub fn router(api: Api) -> Router {
         .routes(routes!(statements::http::account_changes))
         .routes(routes!(statements::http::asset_changes))
         .routes(routes!(assets::http::keys))
+        .routes(routes!(tags::tags))
+        .routes(routes!(tags::tagged_transactions))
         .routes(routes!(assets::http::assets))
         .routes(routes!(assets::http::asset))
         .routes(routes!(assets::http::holding))
@@ -108,7 +110,9 @@ pub fn router(api: Api) -> Router {
         .routes(routes!(light::epoch))
         .routes(routes!(http::blocks))
         .routes(routes!(http::block))
+        .routes(routes!(outcomes::outcomes))
         .routes(routes!(http::chain))
+        .routes(routes!(genesis::genesis))
         .routes(routes!(http_events::events))
         .split_for_parts();
 

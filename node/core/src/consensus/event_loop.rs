@@ -24,6 +24,7 @@ use crate::monitoring::StatusHandle;
 use crate::monitoring::freshness::FreshnessTracker;
 use crate::p2p::{Inbound, NetworkEvent, NetworkHandle, PeerId};
 use crate::snapshot::{Progress, SnapshotService};
+use crate::state::RecentOutcomes;
 use crate::util::clock::now_milliseconds;
 
 /// Maximum inputs per turn, which keeps turns short under a backlog.
@@ -80,6 +81,7 @@ pub(super) struct EventLoop {
     pub(super) metrics: ConsensusMetrics,
     pub(super) status: StatusHandle,
     pub(super) pool: TransactionPool,
+    pub(super) outcomes: RecentOutcomes,
     pub(super) payloads: mpsc::Receiver<PackedBatch>,
     pub(super) events: mpsc::Receiver<NetworkEvent>,
     pub(super) network: NetworkHandle,
@@ -250,6 +252,10 @@ impl EventLoop {
 
         for payload in &output.returned {
             self.pool.on_returned(payload);
+        }
+
+        for attested in output.attested {
+            self.outcomes.attest(attested);
         }
 
         let aligned_peers = self.driver.aligned_peers();

@@ -6,14 +6,14 @@
 
 use std::sync::Arc;
 
-use bizra_chain::Batch;
+use bizra_chain::{Batch, BlockResult};
 use bizra_driver::{DiskError, Executable, Input, Owner};
 use bizra_ledger::{ALLOWANCE_MAX, Member, ValidatorSetRecord};
 use bizra_proto::capacity::Capacity;
 use bizra_proto::policy::Policy;
-use bizra_simplex::Version;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
-use bizra_simplex::types::Height;
+use bizra_simplex::types::{Digest, Height};
+use bizra_simplex::{Block, Version};
 use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -24,7 +24,7 @@ use super::stage::{Failure, Stage};
 use crate::chain_store::ChainStore;
 use crate::mempool::{OwnExecution, TransactionPool};
 use crate::snapshot::SnapshotMaker;
-use crate::state::{BlockChanges, BlockOutcome, RestartError};
+use crate::state::{BlockChanges, BlockOutcome, RecentOutcomes, RestartError};
 use crate::storage::FrozenEffects;
 
 /// Called with every executed block, in height order, after its effects are readable.
@@ -50,6 +50,7 @@ pub(super) type SharedSummary = Arc<Mutex<LedgerSummary>>;
 pub(super) struct ExecutorSetup {
     pub(super) store: ChainStore,
     pub(super) executed: ExecutedBlocks,
+    pub(super) outcomes: RecentOutcomes,
     /// Learns the results of this validator's own batches.
     pub(super) pool: TransactionPool,
     /// This node's consensus key.
@@ -147,12 +148,13 @@ impl Worker {
         let mut writes = database.writes_deferring_effects();
         let (outcome, changes) =
             self.setup.store.apply_unsealed(&mut writes, block, batches, &[]).map_err(disk_error)?;
+        let leaf = changes.leaf();
         self.count_stored(batches);
 
         if writes.includes_deferred() {
             self.sealer.wait()?;
             self.setup.store.seal(changes, &mut writes).and_then(|()| writes.commit_synced()).map_err(disk_error)?;
-            self.publish(outcome, batches)?;
+            self.publish(block, batches, outcome, leaf)?;
             if ends_era {
                 self.setup.maker.cutoff_executed();
             }
@@ -161,14 +163,25 @@ impl Worker {
         }
 
         writes.commit_unsynced().map_err(disk_error)?;
-        self.publish(outcome, batches)?;
+        self.publish(block, batches, outcome, leaf)?;
         let effects = changes.is_checkpoint().then(|| database.freeze_effects());
         self.sealer.submit(SealerJob { height, changes, effects })
     }
 
     /// Reports a block whose effects are readable to clients and the driver.
-    fn publish(&mut self, outcome: BlockOutcome, batches: &[Batch]) -> Result<(), DiskError> {
-        let height = outcome.height;
+    fn publish(
+        &mut self,
+        block: &Block,
+        batches: &[Batch],
+        outcome: BlockOutcome,
+        leaf: Digest,
+    ) -> Result<(), DiskError> {
+        let height = block.height;
+        self.setup.outcomes.add(&outcome, block.checkpoint.height);
+        if !outcome.receipts.is_empty() {
+            self.respond(Input::Result(BlockResult { epoch: block.epoch, height, leaf }));
+        }
+
         let is_own = |batch: &Batch| self.origin(batch, |origin| origin.consensus_key) == Some(self.setup.key);
         self.report_own(OwnExecution::of(&outcome, batches, is_own))?;
         if height.0.is_multiple_of(CHECKPOINT_INTERVAL) {

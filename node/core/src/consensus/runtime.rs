@@ -30,6 +30,7 @@ use crate::mempool::{KeyCache, PackedBatch, PayloadVerifier, TransactionPool};
 use crate::monitoring::StatusHandle;
 use crate::p2p::{NetworkEvent, NetworkHandle};
 use crate::snapshot::{SnapshotCallback, SnapshotMaker, SnapshotService, SnapshotStore};
+use crate::state::RecentOutcomes;
 use crate::supervision;
 use crate::util::clock::now_milliseconds;
 
@@ -135,6 +136,8 @@ pub struct ConsensusSetup {
     pub store: ChainStore,
     /// Receives executed blocks.
     pub executed: ExecutedBlocks,
+    /// Receives the receipts of the latest blocks, and their attestations.
+    pub outcomes: RecentOutcomes,
     /// The exchange of snapshots with peers, whose messages and results pass through the consensus thread.
     pub snapshot_service: SnapshotService,
     /// Learns of each scheduled cut-off that is executed.
@@ -277,6 +280,7 @@ fn start_driver(setup: ConsensusSetup) -> Result<(EventLoop, Output), ConsensusE
     let executor = Executor::start(ExecutorSetup {
         store,
         executed: setup.executed,
+        outcomes: setup.outcomes.clone(),
         pool: setup.pool.clone(),
         key: setup.key.public_key(),
         maker: setup.snapshot_maker,
@@ -311,6 +315,7 @@ fn start_driver(setup: ConsensusSetup) -> Result<(EventLoop, Output), ConsensusE
         metrics,
         status: setup.status,
         pool: setup.pool,
+        outcomes: setup.outcomes,
         payloads: setup.payloads,
         events: setup.events,
         network: setup.network,

@@ -32,7 +32,7 @@ use crate::peering::{Peering, PeeringTasks};
 use crate::recovery::RecoveryError;
 use crate::retention::Pruner;
 use crate::snapshot::DatabaseFolders;
-use crate::state::LedgerError;
+use crate::state::{LedgerError, RecentOutcomes};
 use crate::supervision::Supervisor;
 use crate::volume::detect_full_volume;
 
@@ -136,6 +136,7 @@ impl Node {
         let event_log = event_log.with_lineage(Lineage::new(identity.genesis.hash, identity.restarts.branches()));
         let pruner =
             Pruner::start(retention, data_dir.clone(), metrics.pruning_failures).map_err(ConsensusError::from)?;
+        let outcomes = RecentOutcomes::default();
         let owned = ConsensusParts {
             signer,
             versions,
@@ -143,6 +144,7 @@ impl Node {
             sender_keys,
             store,
             event_writer,
+            outcomes: outcomes.clone(),
             events,
             payloads,
             metrics: metrics.consensus,
@@ -154,7 +156,7 @@ impl Node {
             (peering, tasks)
         });
         let pool = relaying.pool.clone();
-        let api = startup.api(pool.clone(), event_log, metrics.api);
+        let api = startup.api(pool.clone(), event_log, metrics.api).with_outcomes(outcomes);
         let maintenance = peering.as_ref().map(|(peering, _)| peering.clone());
         let servers = startup.serve(api, admin.as_ref(), ports, maintenance);
         let relays = startup.start_relays(relaying, &upkeep);

@@ -22,7 +22,7 @@ use crate::monitoring::freshness::is_stale;
 use crate::p2p::{Network, NetworkEvent, NetworkHandle};
 use crate::relay::{RelaySetup, relay_endpoint};
 use crate::snapshot::{SnapshotMaker, SnapshotService, SnapshotSetup};
-use crate::state::BlockOutcome;
+use crate::state::{BlockOutcome, RecentOutcomes};
 use crate::util::memory;
 
 /// Maximum payloads queued for the driver. Beyond this, clients must retry their submissions.
@@ -36,6 +36,7 @@ pub(super) struct ConsensusParts {
     pub(super) sender_keys: Arc<KeyCache>,
     pub(super) store: ChainStore,
     pub(super) event_writer: EventWriter,
+    pub(super) outcomes: RecentOutcomes,
     pub(super) events: mpsc::Receiver<NetworkEvent>,
     pub(super) payloads: mpsc::Receiver<PackedBatch>,
     pub(super) metrics: ConsensusMetrics,
@@ -148,6 +149,7 @@ impl Startup<'_> {
             sender_keys,
             store,
             event_writer,
+            outcomes,
             events,
             payloads,
             metrics,
@@ -177,6 +179,7 @@ impl Startup<'_> {
                 event_writer.applied(outcome.height);
                 spans.executed(&outcome);
             }),
+            outcomes,
             snapshot_service,
             snapshot_maker,
             snapshot_store: storage.snapshots.clone(),

@@ -66,6 +66,7 @@ impl Startup<'_> {
         let blocks = Arc::new(storage.blocks.clone());
         Api::new(identity.chain, identity.genesis.hash, pool, storage.ledger(), blocks, events, metrics)
             .with_history(configuration.history.as_deref().and_then(history_client))
+            .with_genesis_file(&configuration.genesis_file)
             .with_traces(telemetry.traces.clone())
     }
 

@@ -23,8 +23,11 @@ impl Senders {
             (Destination::All, _) if message.is_question() => self.broadcast_request(frame),
             (Destination::All, _) => self.broadcast(frame),
             (Destination::One(node), _) if message.is_question() => self.request(PeerId(node), frame),
-            // A leader waits for these, and a block must not overtake its certificate (R1).
-            (Destination::One(node), PeerMessage::Consensus(_) | PeerMessage::Block(_)) => {
+            // A leader or a wallet waits for these, and a block must not overtake its certificate (R1).
+            (
+                Destination::One(node),
+                PeerMessage::Consensus(_) | PeerMessage::Block(_) | PeerMessage::Attestations(..),
+            ) => {
                 self.charge_owner(PeerId(node), frame.len());
                 self.send(PeerId(node), frame);
             }

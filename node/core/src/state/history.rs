@@ -120,7 +120,8 @@ pub(super) fn write_history(
     checkpoint: u64,
     changes: &mut [Change],
 ) -> Result<(), StorageError> {
-    changes.sort_unstable_by(Change::compare);
+    // A block can change a list of tags several times, and the order of those changes must stay.
+    changes.sort_by(Change::compare);
     let mut run = Run::default();
     for group in changes.chunk_by(|first, second| first.key == second.key) {
         let Some(Change { key, .. }) = group.first() else { continue };

@@ -142,7 +142,7 @@ impl Ledger {
         let (state, registry) = match database.get(Family::Ledger, STATE_KEY)? {
             Some(bytes) => {
                 let state = genesis::existing_state(&bytes, genesis)?;
-                (state, Registry::load(&genesis.parameters, super::state_entries::without_holdings(&database)?)?)
+                (state, Registry::load(&genesis.parameters, super::state_entries::for_registry(&database)?)?)
             }
             None => genesis::write(&database, genesis, policy, genesis_hash)?,
         };

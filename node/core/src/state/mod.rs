@@ -14,6 +14,7 @@ mod history;
 mod ledger;
 mod legacy;
 mod metrics;
+mod outcomes;
 mod proof;
 mod pruning;
 mod reader;
@@ -25,6 +26,7 @@ mod snapshot;
 mod state_entries;
 #[cfg(test)]
 mod state_tests;
+mod tags;
 mod unsealed;
 
 pub use activity::ActiveBlocks;
@@ -35,6 +37,7 @@ pub use bizra_ledger::{
 pub use conservation::{Conservation, ConservationError, verify_conservation};
 pub use ledger::{Ledger, LedgerError};
 pub use metrics::LedgerMetrics;
+pub use outcomes::{AttestedBlock, OutcomeTree, RecentOutcomes};
 pub use pruning::{forget_history, forget_receipts, prune_ledger};
 pub use reader::{AtHeight, LedgerReader, Totals};
 pub use rebuild::{Difference, Since, compare_ledgers, rebuild, rebuildable};
@@ -42,3 +45,4 @@ pub use record::TransactionRecord;
 pub use restart::{LedgerRestart, RestartError};
 pub use sealing::{BlockChanges, CommitmentError, Sealer, verify_commitment};
 pub use snapshot::{Section, SnapshotItem, cutoffs_since, put_items, read_snapshot, recent_block, seal_snapshot};
+pub use tags::{AppendedTag, TagPage};

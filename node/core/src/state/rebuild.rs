@@ -196,7 +196,7 @@ pub fn rebuild(source: &Database, target: &Database, checkpoint: u64, since: Sin
 fn next_cutoff(database: &Database) -> Result<u64, StorageError> {
     // The registry needs the genesis parameters only to judge votes.
     let parameters = LedgerReader::new(database.clone()).parameters()?;
-    Registry::load(&parameters, state_entries::without_holdings(database)?)?.next_scheduled_cutoff()
+    Registry::load(&parameters, state_entries::for_registry(database)?)?.next_scheduled_cutoff()
 }
 
 /// An entry that differs between two databases.

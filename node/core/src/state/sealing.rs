@@ -27,6 +27,11 @@ pub struct BlockChanges {
 }
 
 impl BlockChanges {
+    /// The block's leaf in the receipts tree of its checkpoint.
+    pub fn leaf(&self) -> Digest {
+        self.leaf
+    }
+
     /// True if the block is at a checkpoint height.
     pub fn is_checkpoint(&self) -> bool {
         self.checkpoint.is_some()

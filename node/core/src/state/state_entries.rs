@@ -1,4 +1,4 @@
-//! Reads and changes state entries other than accounts. A block's assets and holdings are read together in advance.
+//! Reads and changes state entries other than accounts. A block's assets, holdings and tags are read together in advance.
 //! The other entries are few, so they are read on demand.
 
 use ahash::HashMap;
@@ -13,6 +13,8 @@ pub(super) struct StateEntries {
     unwritten: HashMap<EntryKey, Value>,
     /// The entries that the block has prefetched or set.
     block: HashMap<EntryKey, BlockEntry>,
+    /// The block's changes of lists of tags, except the last of each. The history of a list keeps every value.
+    earlier_tags: Vec<(EntryKey, BlockEntry)>,
 }
 
 /// An entry's value before the block and now.
@@ -23,7 +25,7 @@ struct BlockEntry {
 
 impl StateEntries {
     pub(super) fn new(database: Database) -> Self {
-        Self { database, unwritten: HashMap::default(), block: HashMap::default() }
+        Self { database, unwritten: HashMap::default(), block: HashMap::default(), earlier_tags: Vec::new() }
     }
 
     /// The current values of the entries that the block has touched, in no particular order.
@@ -39,6 +41,9 @@ impl StateEntries {
         changes: &mut Vec<(Change, Value)>,
     ) -> Result<(), StorageError> {
         let first = changes.len();
+        let earlier = self.earlier_tags.drain(..);
+        changes.extend(earlier.map(|(key, BlockEntry { old, now })| (Change { key, height, old }, now)));
+
         for (key, BlockEntry { old, now }) in std::mem::take(&mut self.block) {
             if old == now {
                 continue;
@@ -50,7 +55,7 @@ impl StateEntries {
             changes.push((Change { key, height, old }, now.clone()));
             self.unwritten.insert(key, now);
         }
-        changes[first..].sort_unstable_by(|(one, _), (other, _)| one.compare(other));
+        changes[first..].sort_by(|(one, _), (other, _)| one.compare(other));
         Ok(())
     }
 
@@ -74,7 +79,11 @@ impl Entries for StateEntries {
 
     fn set(&mut self, key: EntryKey, value: Option<Vec<u8>>) -> Result<(), StorageError> {
         if let Some(entry) = self.block.get_mut(&key) {
-            entry.now = Value::entry(value);
+            let replaced = std::mem::replace(&mut entry.now, Value::entry(value));
+            if key.is_in(Domain::Tags) && replaced != entry.old {
+                let old = std::mem::replace(&mut entry.old, replaced.clone());
+                self.earlier_tags.push((key, BlockEntry { old, now: replaced }));
+            }
         } else {
             let old = Value::entry(self.get(&key)?);
             self.block.insert(key, BlockEntry { old, now: Value::entry(value) });
@@ -101,9 +110,10 @@ pub(super) fn stored(database: &Database) -> Result<impl Iterator<Item = StoredE
     scan(database, &[])
 }
 
-/// Like [`stored`], without the holdings, of which there can be millions.
-pub(super) fn without_holdings(database: &Database) -> Result<impl Iterator<Item = StoredEntry> + '_, StorageError> {
-    scan(database, &[Domain::Holding as u8 + 1])
+/// Like [`stored`], without the holdings and the lists of tags, of which there can be millions.
+pub(super) fn for_registry(database: &Database) -> Result<impl Iterator<Item = StoredEntry> + '_, StorageError> {
+    let is_list = |entry: &StoredEntry| entry.as_ref().is_ok_and(|(key, _)| key.is_in(Domain::Tags));
+    Ok(scan(database, &[Domain::Holding as u8 + 1])?.take_while(move |entry| !is_list(entry)))
 }
 
 fn scan<'a>(database: &'a Database, from: &'a [u8]) -> Result<impl Iterator<Item = StoredEntry> + 'a, StorageError> {

@@ -32,6 +32,7 @@ mod early;
 mod protocol;
 mod reputation;
 mod restart;
+mod tags;
 
 struct World {
     database: Database,

@@ -80,6 +80,8 @@ fn query_cases() -> Vec<Case> {
 
     let transaction = v1::GetTransactionRequest { transaction_id: id(), wait_milliseconds: u32::MAX };
     let accounts = v1::GetAccountsRequest { addresses: vec![account(); ADDRESSES_MAX] };
+    let tagged = v1::ListTaggedTransactionsRequest { address: account(), from: 0, limit };
+    let outcomes = v1::GetOutcomesRequest { indices: vec![0; TRANSACTIONS_MAX], height: 1 };
     let links = v1::GetEpochLinksRequest { from: 0, limit: 32, changes_only: true };
     let holding = v1::GetHoldingRequest { asset: 1, address: account(), height: 0 };
     let keys = v1::GetAccountKeysRequest { address: account(), height: 0 };
@@ -97,12 +99,16 @@ fn query_cases() -> Vec<Case> {
         case("Ledger/GetBlock", LONG_BYTES, &v1::GetBlockRequest { height: 1 }, Code::Ok),
         case("Ledger/GetChain", LONG_BYTES, &v1::GetChainRequest {}, Code::Ok),
         case("Ledger/GetProof", LONG_BYTES, &v1::GetProofRequest { transaction_id: id() }, Code::OutOfRange),
+        case("Ledger/GetOutcomes", LONG_BYTES, &outcomes, Code::NotFound),
+        case("Ledger/GetGenesis", LONG_BYTES, &v1::GetGenesisRequest { offset: 0 }, Code::NotFound),
         case("Ledger/GetEpochLinks", LONG_BYTES, &links, Code::Ok),
         case("Ledger/GetHeaders", LONG_BYTES, &v1::GetHeadersRequest::default(), Code::NotFound),
         case("Ledger/GetCheckpoint", LONG_BYTES, &v1::GetCheckpointRequest::default(), Code::Ok),
         case("Ledger/GetValidator", LONG_BYTES, &v1::GetValidatorRequest { owner: account(), height: 0 }, Code::Ok),
         case("Ledger/GetValidatorSet", LONG_BYTES, &v1::GetValidatorSetRequest::default(), Code::Ok),
         case("Accounts/GetAccounts", MEDIUM_BYTES, &accounts, Code::Ok),
+        case("Accounts/ListTags", MEDIUM_BYTES, &v1::ListTagsRequest { address: account(), from: 0 }, Code::Ok),
+        case("Accounts/ListTaggedTransactions", MEDIUM_BYTES, &tagged, Code::NotFound),
         case("Assets/GetAsset", MEDIUM_BYTES, &v1::GetAssetRequest { asset: 1, height: 0 }, Code::NotFound),
         case("Assets/ListAssets", MEDIUM_BYTES, &v1::ListAssetsRequest { after: 0, limit: 100 }, Code::Ok),
         case("Assets/GetHolding", MEDIUM_BYTES, &holding, Code::NotFound),

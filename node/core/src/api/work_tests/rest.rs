@@ -32,6 +32,7 @@ fn query_cases() -> Vec<Case> {
     let assets = (0..100).map(|asset: u32| asset.to_string()).collect::<Vec<_>>().join(",");
     let events = format!("from=1:0&after=1:0&follow=false&types={types}&accounts={accounts}&assets={assets}");
     let holder = format!("holder={}&before=9:0&holders=&changes=", address(1));
+    let indices = format!("indices={}", ["0"; TRANSACTIONS_MAX].join(","));
     let search = format!("q={}", address(9));
 
     let cases = [
@@ -43,6 +44,8 @@ fn query_cases() -> Vec<Case> {
         ("/v1/transactions/{id}/proof", "", 404),
         ("/v1/accounts/{address}", "height=1", 200),
         ("/v1/accounts/{address}/keys", "", 200),
+        ("/v1/accounts/{address}/tags", "from=0", 200),
+        ("/v1/accounts/{address}/tagged-transactions", "from=0&limit=1000", 404),
         ("/v1/accounts/{address}/transactions", "before=9:0&limit=100", 404),
         ("/v1/accounts/{address}/statements/{asset}", "after=&limit=1000", 404),
         ("/v1/accounts/{address}/holdings", "after=&limit=1000", 200),
@@ -61,6 +64,8 @@ fn query_cases() -> Vec<Case> {
         ("/v1/epochs/{epoch}", "", 404),
         ("/v1/blocks", "from=1&limit=100", 200),
         ("/v1/blocks/{height}", "", 200),
+        ("/v1/blocks/{height}/outcomes", &indices, 404),
+        ("/v1/genesis", "offset=0", 404),
         ("/v1/events", &events, 200),
         ("/explorer", "", 200),
         ("/explorer/blocks", "before=9", 200),
