@@ -68,6 +68,27 @@ def test_the_default_fee_is_a_cap_that_the_balance_need_not_cover(proxy, client,
     assert client.account(signer.address).balance == FUNDS - 5 - 1
 
 
+def test_a_payment_after_a_checkpoint_is_signed_for_the_current_price(proxy, signer, recipient, journal):
+    reported = {"finalizedHeight": 0, "capacity": {"entryPrice": "1"}}
+    account_height = 15
+
+    def rule(request):
+        response = request.forward()
+        if request.path.startswith("/v1/transactions"):
+            return response
+        change = reported if request.path.startswith("/v1/chain") else {"height": account_height}
+        return Response(200, json.dumps(json.loads(response.body) | change).encode(), response.headers)
+
+    proxy.rule = rule
+    with Client(proxy.url) as proxied, Wallet(proxied, signer, journal=journal) as wallet:
+        wallet.pay(recipient, 5)
+        reported["capacity"] = {"entryPrice": "7"}
+        account_height = 16
+        wallet.pay(recipient, 5)
+
+    assert [payment.fee for payment in signed(journal)] == [1, 7]
+
+
 @pytest.mark.parametrize("batch_status", [None, 405])
 def test_concurrent_payments_arrive_once_although_responses_are_lost(
     wallet, proxy, client, recipient, journal, batch_status

@@ -1,5 +1,6 @@
 //! A client of a BIZRA network, over gRPC. [`Wallet`] makes payments exactly once, [`Client`] queries a node and follows
-//! its events, [`Atomic`] combines actions, and [`OfflineReceipt`] proves a transaction without a node.
+//! its events, [`Atomic`] combines actions, [`Verifier`] proves an outcome through any node, and
+//! [`OfflineReceipt`] proves it without one.
 //!
 //! ```no_run
 //! use bizra_client::{Client, Payment, Signer, Store, Wallet};
@@ -50,7 +51,9 @@ pub use delivery::{Agreement, Outcome, random_expiry};
 pub use error::ClientError;
 pub use events::{Events, Update, WatchError, WatchOptions, Watcher};
 pub use proxy::connect_lazy;
-pub use receipt::{InclusionProof, OfflineReceipt, ProofError, ReceiptError, Validators, VerifiedReceipt};
+pub use receipt::{
+    InclusionProof, OfflineReceipt, ProofError, ReceiptError, Unproven, Validators, VerifiedReceipt, Verifier,
+};
 pub use reports::{Boundary, Change, Changes, ListedHolding, Movement, Period, Rows, Statement, Subject, Unit};
 pub use signer::{Signer, SignerError, parse_secret_key};
 pub use wallet::{

@@ -59,7 +59,7 @@ impl Signer {
     /// Reads a key file of `bizra-node keygen`.
     pub fn from_key_file(path: impl AsRef<Path>) -> Result<Self, SignerError> {
         let path = path.as_ref();
-        let file = std::fs::read(path).map(Zeroizing::new).map_err(|error| error.to_string());
+        let file = text::read_bytes(path, text::FILE_MAX_BYTES).map(Zeroizing::new).map_err(|error| error.to_string());
         let key = file.and_then(|file| parse_secret_key(&file));
         key.map(Self::from).map_err(|error| SignerError::Key(format!("{}: {error}", path.display())))
     }

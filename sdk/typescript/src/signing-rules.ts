@@ -9,8 +9,14 @@ const FEE_CAP_VERSION = 8;
 /** The number of entries that an asset or a key list counts as. */
 const RECORD_UNITS = 8n;
 const FEE_MAX = 2n ** 64n - 1n;
+const CHECKPOINT_INTERVAL = 16n;
 
 export type SigningRules = Pick<Chain, 'protocolVersion' | 'minimumFee' | 'entryPrice'>;
+
+/** True if no vote can have changed the rules up to this height. Votes take effect only at checkpoints. */
+export function rulesHoldAt(chain: Chain, height: bigint): boolean {
+  return height / CHECKPOINT_INTERVAL <= chain.finalizedHeight / CHECKPOINT_INTERVAL;
+}
 
 /** Signers always use format 2 if the chain accepts it, because it names the genesis. */
 export function hasFormat2(rules: SigningRules): boolean {

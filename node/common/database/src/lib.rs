@@ -5,7 +5,7 @@ mod postgres;
 pub mod tls;
 
 pub use connection_string::ConnectionString;
-pub use postgres::{ConnectError, Connection};
+pub use postgres::{ConnectError, Connection, explain};
 
 /// Describes an error with all its causes.
 pub fn with_cause(error: &dyn std::error::Error) -> String {

@@ -1,6 +1,8 @@
 //! Opens connections to PostgreSQL. They keep no state between transactions, so that they also work through a pooler in
 //! transaction mode.
 
+use std::error::Error;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +12,7 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_t
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use tokio::task::JoinSet;
 use tokio_postgres::Client;
 use tokio_postgres::config::SslMode;
@@ -18,6 +20,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::connection_string::{ConnectionString, Verification};
 use crate::tls::{self, TlsError, TlsFiles};
+use crate::with_cause;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -34,6 +37,25 @@ pub enum ConnectError {
     /// The server is unreachable, or refused the connection.
     #[error(transparent)]
     Server(#[from] tokio_postgres::Error),
+}
+
+/// Describes an error with all its causes and, if the server's certificate was rejected, with what that needs.
+pub fn explain(error: &(dyn Error + 'static)) -> String {
+    let remedy = match std::iter::successors(Some(error), |error| (*error).source()).find_map(rejected_certificate) {
+        Some(CertificateError::UnknownIssuer) => "; provide the server's CA certificate",
+        Some(CertificateError::Other(_) | CertificateError::NotValidForNameContext { .. }) => {
+            "; the server's certificate must have version 3 and a subjectAltName for the host, and must not be a CA"
+        }
+        _ => "",
+    };
+    format!("{}{remedy}", with_cause(error))
+}
+
+fn rejected_certificate<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e CertificateError> {
+    match error.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref()? {
+        rustls::Error::InvalidCertificate(reason) => Some(reason),
+        _ => None,
+    }
 }
 
 /// A connection. Dropping it closes the socket, even while a statement has no response.

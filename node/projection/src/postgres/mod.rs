@@ -24,7 +24,7 @@ use tokio_postgres::error::SqlState;
 
 use crate::sink::SinkError;
 use crate::tls::TlsFiles;
-use bizra_database::{ConnectionString, with_cause};
+use bizra_database::{ConnectionString, explain};
 pub use queries::Reader;
 pub use write::PostgresSink;
 
@@ -53,9 +53,7 @@ pub struct Postgres {
 impl From<tokio_postgres::Error> for SinkError {
     fn from(error: tokio_postgres::Error) -> Self {
         let Some(db_error) = error.as_db_error() else {
-            let cause = with_cause(&error);
-            let remedy = if cause.contains("UnknownIssuer") { "; provide the server's CA certificate" } else { "" };
-            return Self::Unavailable(format!("the connection to PostgreSQL failed: {cause}{remedy}"));
+            return Self::Unavailable(format!("the connection to PostgreSQL failed: {}", explain(&error)));
         };
         let message = format!("PostgreSQL error: {} ({})", db_error.message(), db_error.code().code());
         match db_error.code() {

@@ -48,6 +48,8 @@ FAILURES = (
     "CapExceeded",
     "NewKeyUnsigned",
     "EntryChargeUnpaid",
+    "TagStale",
+    "TagRefused",
 )
 
 

@@ -11,6 +11,12 @@ _FEE_CAP_VERSION = 8
 # The number of entries that an asset or a key list counts as.
 _RECORD_UNITS = 8
 _FEE_MAX = 2**64 - 1
+_CHECKPOINT_INTERVAL = 16
+
+
+def rules_hold_at(chain: Chain, height: int) -> bool:
+    """Returns whether no vote can have changed the rules up to this height. Votes take effect only at checkpoints."""
+    return height // _CHECKPOINT_INTERVAL <= chain.finalized_height // _CHECKPOINT_INTERVAL
 
 
 def has_format_2(chain: Chain) -> bool:

@@ -2,7 +2,9 @@
 //! `docs/wire-format.md` specifies the formats and the order of the checks, which all SDKs share.
 
 mod export;
+mod outcomes;
 mod validators;
+mod verifier;
 
 use std::collections::BTreeSet;
 
@@ -14,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 pub use bizra_ledger::{InclusionProof, ProofError};
 pub use validators::Validators;
+pub use verifier::{Unproven, Verifier};
 
 use crate::client::Receipt;
 
@@ -137,7 +140,11 @@ impl OfflineReceipt {
         }
 
         let validators = trusted.clone().follow(links, last.epoch)?;
-        validators.check_certificate(&finalization, &signers)?;
+        validators.check_signers(
+            &finalization.vote.signed_bytes(validators.domain),
+            &finalization.signatures,
+            &signers,
+        )?;
 
         let receipt = Receipt {
             id,

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use bizra_chain::light::Link;
-use bizra_chain::{Member, validators_hash};
+use bizra_chain::{Member, Signatures, validators_hash};
 use bizra_proto::ceremony::{Genesis, VALIDATORS_MAX, decode_hex, genesis_hash};
+use bizra_simplex::Thresholds;
 use bizra_simplex::types::{Digest, Epoch};
-use bizra_simplex::{Certificate, Thresholds};
 use bizra_transaction::{ChainId, verify};
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +19,7 @@ pub struct Validators {
     pub(super) chain: ChainId,
     pub(super) genesis_hash: Digest,
     /// The hash that votes sign.
-    domain: Digest,
+    pub(super) domain: Digest,
     epoch: Epoch,
     /// Keys and powers, in index order.
     members: Vec<([u8; 32], u64)>,
@@ -111,34 +111,36 @@ impl Validators {
 
     /// The link may end any later epoch: its signatures cover that epoch, and they must be a quorum of this list.
     fn after(self, Link { block, finalization, next }: &Link) -> Option<Self> {
-        let indices = finalization.signatures.iter().map(|(index, _)| usize::from(index.0));
-        let signers: Vec<_> = indices.clone().map(|index| Some(self.members.get(index)?.0)).collect::<Option<_>>()?;
-
         let epoch = block.epoch.next();
         let commits_to_next = block.boundary?.validators == validators_hash(epoch, next);
         if !commits_to_next || !finalizes(finalization, block) {
             return None;
         }
-
-        // Strictly ascending indices cannot repeat a signer.
-        if !indices.is_sorted_by(|left, right| left < right) {
-            return None;
-        }
-        self.check_certificate(finalization, &signers).ok()?;
+        self.check_quorum(&finalization.vote.signed_bytes(self.domain), &finalization.signatures).ok()?;
 
         let domain = self.domain;
         Some(self.with_epoch(epoch, domain, next)).filter(Self::has_valid_members)
     }
 
+    /// Like [`Self::check_signers`], for signatures that name their signers by their indices in this list.
+    pub(super) fn check_quorum(&self, message: &[u8], signatures: &Signatures) -> Result<(), ReceiptError> {
+        let indices = signatures.iter().map(|(index, _)| usize::from(index.0));
+        let signers: Option<Vec<_>> = indices.clone().map(|index| Some(self.members.get(index)?.0)).collect();
+
+        // Strictly ascending indices cannot repeat a signer.
+        let signers = signers.filter(|_| indices.is_sorted_by(|left, right| left < right));
+        self.check_signers(message, signatures, &signers.ok_or(ReceiptError::NoQuorum)?)
+    }
+
     /// Checks every signature, and that the trusted signers are a quorum.
-    pub(super) fn check_certificate(
+    pub(super) fn check_signers(
         &self,
-        certificate: &Certificate,
+        message: &[u8],
+        signatures: &Signatures,
         signers: &[[u8; 32]],
     ) -> Result<(), ReceiptError> {
-        let message = certificate.vote.signed_bytes(self.domain);
-        for (key, (_, signature)) in signers.iter().zip(&certificate.signatures) {
-            if !verify(*key, *signature, &message) {
+        for (key, (_, signature)) in signers.iter().zip(signatures) {
+            if !verify(*key, *signature, message) {
                 return Err(ReceiptError::InvalidSignature);
             }
         }

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bizra_proto::v1;
+use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::Digest;
 use bizra_transaction::{Address, AnyTransaction, ChainId, SigningRules};
 use tokio::sync::watch;
@@ -26,6 +27,7 @@ pub(super) struct Rules {
     pub(super) chain: ChainId,
     pub(super) genesis_hash: Option<Digest>,
     pub(super) signing: SigningRules,
+    height: u64,
     pub(super) taken: Instant,
 }
 
@@ -36,11 +38,21 @@ impl Rules {
             && transaction.envelope.as_ref().is_none_or(|envelope| Some(envelope.genesis_hash) == self.genesis_hash)
     }
 
+    /// True if no vote can have changed the rules up to this height. Votes take effect only at checkpoints.
+    fn hold_at(&self, height: u64) -> bool {
+        height / CHECKPOINT_INTERVAL <= self.height / CHECKPOINT_INTERVAL
+    }
+
     async fn read(client: &Client) -> Result<Self, ClientError> {
         let taken = Instant::now();
         let chain = client.chain().await?;
-        let signing = SigningRules::of(&chain);
-        Ok(Self { chain: Client::chain_id(&chain)?, genesis_hash: Client::genesis_hash(&chain), signing, taken })
+        Ok(Self {
+            chain: Client::chain_id(&chain)?,
+            genesis_hash: Client::genesis_hash(&chain),
+            signing: SigningRules::of(&chain),
+            height: chain.finalized_height,
+            taken,
+        })
     }
 }
 
@@ -83,14 +95,14 @@ impl Chain {
         self.seen_height.store(height, Ordering::Relaxed);
     }
 
-    /// Reads the account, and the rules if they are older than `rules_age_max`.
+    /// Reads the account, and the rules if they are older than `rules_age_max` or may have changed.
     pub(super) async fn refresh(&self, rules_age_max: Duration) -> Result<ChainView, ClientError> {
         self.client.route.pace().await;
 
         let known = self.view();
         let taken = Instant::now();
         let account = self.client.recent_account(self.sender, self.seen_height.load(Ordering::Relaxed)).await?;
-        let is_recent = known.rules.taken.elapsed() < rules_age_max;
+        let is_recent = known.rules.taken.elapsed() < rules_age_max && known.rules.hold_at(account.height);
         let rules = if is_recent { known.rules } else { Rules::read(&self.client).await? };
         let view = ChainView { rules, account, taken };
 

@@ -133,8 +133,9 @@ impl Voting {
         let blocks: Vec<_> = (17..=32).map(block_leaf).collect();
         let ids: Vec<_> = receipts.iter().map(|receipt| merkle::leaf(&receipt.id.0)).collect();
         let outcomes: Vec<_> = receipts.iter().map(|receipt| merkle::leaf(&receipt.encode())).collect();
-        let path =
-            |leaves: &[Digest], index| merkle::path(leaves, index).unwrap().iter().map(ToString::to_string).collect();
+        let path = |leaves: &[Digest], index| {
+            merkle::Tree::new(leaves.to_vec()).path(index).unwrap().iter().map(ToString::to_string).collect()
+        };
         let proof = InclusionProof {
             transaction_id: receipts[index].id.to_string(),
             height: HEIGHT,

@@ -40,4 +40,6 @@ export const FAILURES: readonly string[] = [
   'CapExceeded',
   'NewKeyUnsigned',
   'EntryChargeUnpaid',
+  'TagStale',
+  'TagRefused',
 ];

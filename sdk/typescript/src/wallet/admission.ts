@@ -4,7 +4,7 @@ import { COIN } from '../actions.js';
 import { cached } from '../cache.js';
 import type { Account } from '../responses.js';
 import { hasReason, isTransient } from '../retry.js';
-import { reservedFee } from '../signing-rules.js';
+import { reservedFee, rulesHoldAt } from '../signing-rules.js';
 import type { Position, SenderRecord } from '../store/store.js';
 import type { Context } from './context.js';
 import { among, type Draft, type Party } from './keyring.js';
@@ -83,6 +83,7 @@ export class Admission {
   async #readAccount(): Promise<void> {
     const { node, keyring, nonceGuard } = this.context;
     const account = await node.account(keyring.sender.hex);
+    if (!rulesHoldAt(node.chain, account.height)) await node.readChain();
 
     // New nonces follow this read, so it must not hide a lost payment.
     if (this.#senderRecord) await nonceGuard?.check(this.#senderRecord, account);

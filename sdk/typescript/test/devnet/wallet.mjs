@@ -38,6 +38,19 @@ export function walletTests({ url, client, newAccount }) {
       assert.equal((await new Client(expensive).prepare({ sender: address, signers: [address], actions })).fee, 5000n);
     },
 
+    async 'a payment after a checkpoint is signed for the current price'(t) {
+      const { open, to, journal } = await newAccount();
+      let fields = { finalizedHeight: 0, height: 15, capacity: { entryPrice: '1' } };
+      const wallet = await open(await proxy(t, url, async ({ path, forward }) => {
+        if (!path.startsWith('/v1/transactions')) return Response.json({ ...(await (await forward()).json()), ...fields });
+      }));
+
+      await wallet.pay({ to, amount: 5n });
+      fields = { ...fields, height: 16, capacity: { entryPrice: '7' } };
+      await wallet.pay({ to, amount: 5n });
+      assert.deepEqual(signed(journal).map(({ fee }) => fee), [1n, 7n]);
+    },
+
     async 'a payment is delivered after its call has ended, and its cost is reserved until then'(t) {
       const { open, to, received } = await newAccount();
       const node = await outage(t, url);

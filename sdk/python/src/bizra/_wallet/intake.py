@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from .._retry import READ_RETRY_SECONDS, Backoff
-from .._signing_rules import default_fee, reserved_fee
+from .._signing_rules import default_fee, reserved_fee, rules_hold_at
 from ..address import Address
 from ..errors import DecodeError, PaymentConflict, RequestError, SignerError, StoreError
 from ..responses import Account, Chain
@@ -213,6 +213,8 @@ class Intake:
         context = self._context
         started = time.monotonic()
         account = context.node.account(context.sender)
+        if not rules_hold_at(chain, account.height):
+            chain = context.node.chain(started)
 
         # New nonces follow this read, so it must not hide a lost payment.
         if context.nonce_guard and self._sender_record:

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bizra_database::tls::TlsFiles;
-use bizra_database::{ConnectError, Connection, ConnectionString, with_cause};
+use bizra_database::{ConnectError, Connection, ConnectionString, explain};
 use futures::future::{BoxFuture, FutureExt as _};
 use tokio::sync::Mutex;
 use tokio_postgres::error::SqlState;
@@ -25,13 +25,16 @@ const PERMANENT: [&str; 5] = ["22", "28", "3D", "3F", "42"];
 
 pub(super) struct Postgres {
     settings: ConnectionString,
+    /// What an error of the connection says about the URL.
+    url_hint: &'static str,
     connection: Mutex<Option<Connection>>,
 }
 
 impl Postgres {
     pub(super) fn new(url: &str) -> Result<Self, StoreError> {
         let settings = ConnectionString::parse(url, TlsFiles::default()).map_err(StoreError::Unusable)?;
-        Ok(Self { settings, connection: Mutex::default() })
+        let url_hint = if url.contains("sslmode=verify-full") { "" } else { URL_HINT };
+        Ok(Self { settings, url_hint, connection: Mutex::default() })
     }
 
     /// Keeps the connection only after a success, because after a failover it may lead to a standby.
@@ -53,12 +56,12 @@ impl Postgres {
     }
 
     async fn connect(&self) -> Result<Connection, StoreError> {
-        Connection::open(&self.settings, "bizra-wallet").await.map_err(|error| store_error(&error, URL_HINT))
+        Connection::open(&self.settings, "bizra-wallet").await.map_err(|error| store_error(&error, self.url_hint))
     }
 }
 
 fn store_error(error: &ConnectError, hint: &str) -> StoreError {
-    let message = format!("PostgreSQL: {}{hint}", with_cause(error));
+    let message = format!("PostgreSQL: {}{hint}", explain(error));
     match error {
         ConnectError::Server(error) if !error.code().is_some_and(is_permanent) => StoreError::Unavailable(message),
         _ => StoreError::Unusable(message),

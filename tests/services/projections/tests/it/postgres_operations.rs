@@ -45,13 +45,20 @@ async fn every_tls_mode_of_libpq_works_for_the_owner_of_a_database() {
     }
     let other_ca = clients.file().display().to_string();
     for (database, ca, cause) in [
-        (url("localhost", "?sslmode=verify-full"), &ca, "not valid for name"),
+        (url("localhost", "?sslmode=verify-full"), &ca, "a subjectAltName for the host"),
         (url("127.0.0.1", "?sslmode=require"), &other_ca, "provide the server's CA"),
         (url("localhost", "?sslmode=verify-ca"), &other_ca, "provide the server's CA"),
     ] {
         let (_projection, port) = chain.monitored_projection(&["postgres", "--database", &database, "--ca", ca]);
         wait_for_cause(port, cause);
     }
+
+    // A wallet's store has the same explanation, and does not repeat the URL that its user has given.
+    let store = url("localhost", &format!("?sslmode=verify-full&sslrootcert={ca}"));
+    let mut command = std::process::Command::new(bizra_test_support::named("BIZRA_NODE_BINARY"));
+    let output = command.args(["tx", "status", "any", "--key", &chain.key(), "--store", &store]).output().unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(error.contains("a subjectAltName for the host") && !error.contains("CA_FILE"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
