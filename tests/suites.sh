@@ -49,6 +49,7 @@ suite_fast() {
     step sdk-python tests/with.sh bizra-node -- sdk/python/test.sh
     step simulation "${simulator[@]}" --seeds "${SIM_SEEDS:-230}" --require-views 200000 --require-faults 5000000 --require-epochs 4000
     step simulation-customers "${simulator[@]}" customers --seeds 40
+    step simulation-wallets "${simulator[@]}" wallets --seeds 200
     step simulation-clients "${simulator[@]}" clients --seeds 1000
     api_server api-server '' --test campaign --test mutate -- --test-threads 8
 }
@@ -86,6 +87,7 @@ shard_simulation() {
     step simulation-catch-up "${simulator[@]}" catch-up
     step simulation-pace "${simulator[@]}" pace
     step simulation-customers-long "${simulator[@]}" customers --start 41
+    step simulation-wallets-long "${simulator[@]}" wallets --start 201
     step simulation-clients-long "${simulator[@]}" clients --start 1001
 }
 

@@ -1,4 +1,4 @@
-//! Compares the throughput of coin transfers with that of asset payments. The loads take turns on new
+//! Compares the throughput of coin transfers with that of asset payments, with and without tags. The loads take turns on new
 //! networks, and each offers more than the machine can finalize.
 
 use std::path::Path;
@@ -17,6 +17,7 @@ struct Load<'a> {
     node: &'a Path,
     /// Asset payments in each transaction, or `None` for coin transfers.
     payments: Option<u32>,
+    has_tags: bool,
 }
 
 struct Measured {
@@ -28,11 +29,13 @@ struct Measured {
 pub(crate) fn run(arguments: &Arguments, other: Option<&Path>) -> Result<()> {
     let node = &arguments.node;
     let mut loads = Vec::new();
-    loads.extend(other.map(|node| Variant::new("other", Load { node, payments: None })));
+    loads.extend(other.map(|node| Variant::new("other", Load { node, payments: None, has_tags: false })));
     loads.extend([
-        Variant::new("coin", Load { node, payments: None }),
-        Variant::new("asset", Load { node, payments: Some(1) }),
-        Variant::new("16 each", Load { node, payments: Some(16) }),
+        Variant::new("coin", Load { node, payments: None, has_tags: false }),
+        Variant::new("coin, tag", Load { node, payments: None, has_tags: true }),
+        Variant::new("asset", Load { node, payments: Some(1), has_tags: false }),
+        Variant::new("asset, tag", Load { node, payments: Some(1), has_tags: true }),
+        Variant::new("16 each", Load { node, payments: Some(16), has_tags: false }),
     ]);
 
     print_header();
@@ -42,13 +45,14 @@ pub(crate) fn run(arguments: &Arguments, other: Option<&Path>) -> Result<()> {
 }
 
 fn measure(arguments: &Arguments, load: &Variant<Load>) -> Result<Measured> {
-    let Load { node, payments } = load.settings;
+    let Load { node, payments, has_tags } = load.settings;
     let network = nodes::start(launcher(arguments, node, 0), Mode::Signed);
 
     // Full transactions saturate the network at a lower rate.
     let rate = if payments > Some(1) { arguments.rate / 2 } else { arguments.rate };
     let mut command = load_command(arguments, &network, rate, arguments.duration);
     command.args(["--drain", "120"]).args(payments.map(|count| format!("--asset-payments={count}")));
+    command.args(has_tags.then_some("--tags"));
     let run = Run::of(command, rate, || nodes::watch(&network))?;
     print_run(&load.name, &run);
     run.require_applied()?;

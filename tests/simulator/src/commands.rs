@@ -8,7 +8,7 @@ use bizra_simulator::model::{self, Bounds};
 use bizra_simulator::pace::{self, Pace};
 use bizra_simulator::scale::{self, Case, Row};
 use bizra_simulator::twins::{self, Selection};
-use bizra_simulator::{Behavior, campaign, catch_up, clients, customers};
+use bizra_simulator::{Behavior, campaign, catch_up, clients, customers, wallets};
 use clap::Subcommand;
 use serde_json::json;
 
@@ -45,6 +45,15 @@ pub(crate) enum Command {
     Customers {
         /// Number of runs.
         #[arg(long, default_value_t = 200)]
+        seeds: u64,
+        /// First seed.
+        #[arg(long, default_value_t = 1)]
+        start: u64,
+    },
+    /// Let wallets with separate stores pay the same IDs, while stores are lost and a node lies.
+    Wallets {
+        /// Number of runs.
+        #[arg(long, default_value_t = 1_000)]
         seeds: u64,
         /// First seed.
         #[arg(long, default_value_t = 1)]
@@ -120,6 +129,7 @@ pub(crate) fn run(command: Command) -> ExitCode {
         }
         Command::Clients { seeds, start } => run_clients(start, seeds),
         Command::Customers { seeds, start } => run_customers(start, seeds),
+        Command::Wallets { seeds, start } => run_wallets(start, seeds),
         Command::Determinism { seeds, start, jobs } => run_twice(start, seeds, jobs),
         Command::CatchUp { seeds, start } => run_catch_up(start, seeds),
         Command::Scale { out, blocks } => run_scale(out, blocks),
@@ -228,6 +238,12 @@ fn run_customers(start: u64, seeds: u64) -> bool {
     let summary = customers::run(start..start.saturating_add(seeds));
     println!("customer runs     {seeds} (from {start})");
     println!("most used         {} of an honest allowance", summary.honest_use_max);
+    print_model(&summary.counts(), &summary.violations, seeds)
+}
+
+fn run_wallets(start: u64, seeds: u64) -> bool {
+    let summary = wallets::run(start..start.saturating_add(seeds));
+    println!("wallet runs       {seeds} (from {start})");
     print_model(&summary.counts(), &summary.violations, seeds)
 }
 

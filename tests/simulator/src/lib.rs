@@ -40,7 +40,7 @@
 //! budgets, and the unbonding period in blocks. An early epoch and an exhausted budget must occur, like a fault.
 //!
 //! In some networks, the honest owners also expel members, and in some the Byzantine owners begin overdrawn (D10).
-//! [`customers`] is a separate model for the allowances of honest owners.
+//! [`customers`] is a separate model for the allowances of honest owners, and [`wallets`] one for tags.
 //!
 //! # Assets
 //!
@@ -71,6 +71,7 @@ pub mod customers;
 mod cutoff_audit;
 mod disk;
 mod disruptions;
+mod drafts;
 mod expulsions;
 mod falsify;
 mod faults;
@@ -105,6 +106,7 @@ mod starving;
 mod store;
 pub mod twins;
 mod unbonding_audit;
+pub mod wallets;
 mod witness;
 mod world;
 

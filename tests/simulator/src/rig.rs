@@ -131,7 +131,8 @@ impl Participant {
             self.disk.make_snapshot(epoch);
         }
         if !responses.is_empty() {
-            let Output { sends, verify, execute, wake, returned, evidence, blamed } = self.turn(now, responses)?;
+            let Output { sends, verify, execute, wake, returned, evidence, blamed, attested: _ } =
+                self.turn(now, responses)?;
             output.sends.extend(sends);
             output.verify.extend(verify);
             output.execute.extend(execute);

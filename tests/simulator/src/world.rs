@@ -631,7 +631,7 @@ impl World {
 
     /// Releases a turn's output, now that it is durable.
     fn release(&mut self, node: usize, output: Output) {
-        let Output { sends, verify, execute, wake, returned, evidence, blamed } = output;
+        let Output { sends, verify, execute, wake, returned, evidence, blamed, attested: _ } = output;
         if self.nodes[node].adversary.is_none() {
             for payload in &returned {
                 self.oracle.returned(payload);

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use bizra_simplex::planted::{Bug, plant_on_thread};
 use bizra_simulator::campaign::{cpu_nanoseconds, run_scenario};
-use bizra_simulator::{Scenario, Trace, catch_up, clients, customers, pace};
+use bizra_simulator::{Scenario, Trace, catch_up, clients, customers, pace, wallets};
 use clap::Parser;
 
 const EXAMPLES: &str = "\
@@ -111,6 +111,9 @@ fn violation_of(bug: Bug, seed: u64) -> Option<String> {
         | Bug::EarlierVersionIgnored => clients::run(seed..seed + 1).violations.pop().map(|(_, violation)| violation),
         Bug::FeeCapIgnored | Bug::ExemptionsFree | Bug::ExpiryRisked | Bug::NeverCautious => {
             customers::run(seed..seed + 1).violations.pop().map(|(_, violation)| violation)
+        }
+        Bug::HeadOfLastTag | Bug::TagUnauthorized | Bug::FailureUntagged => {
+            wallets::run(seed..seed + 1).violations.pop().map(|(_, violation)| violation)
         }
         Bug::RequestsRepeated => catch_up::Case::new(seed).run().violations.into_iter().next(),
         _ => campaign_violation(bug, seed),

@@ -3,8 +3,9 @@
 use bizra_ledger::testing::MemoryChain;
 use bizra_transaction::{Address, AnyAction, AssetId, Instruction, KeyList, PartyAction};
 
+use super::accounts::{Kind, address};
 use super::origins::{HONEST, HOSTILE, Origins};
-use super::transactions::{Draft, Kind, address, key_of};
+use crate::drafts::{Draft, key_of};
 use crate::random::Random;
 
 /// The blocks between two rounds.

@@ -9,9 +9,9 @@
 //! - a steady customer keeps its rate, and the honest owners' exempt votes take effect;
 //! - no transaction pays more than its fee allows, although those votes raise the price of an entry (A9).
 
+mod accounts;
 mod attacks;
 mod origins;
-mod transactions;
 
 use std::num::NonZeroU64;
 
@@ -25,10 +25,11 @@ use bizra_simplex::types::ValidatorIndex;
 use bizra_transaction::{Address, AnyAction, AnyTransaction, Instruction, TraceId};
 
 use crate::allowance_audit::{AllowanceAudit, EXEMPTION, FULL};
+use crate::drafts::Draft;
 use crate::random::Random;
+use accounts::{Kind, address};
 use attacks::{Attackers, Tactic};
 use origins::{HONEST, HOSTILE, Origins};
-use transactions::{Draft, Kind, address};
 
 const BLOCKS: u64 = 200;
 

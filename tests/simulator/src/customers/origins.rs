@@ -8,7 +8,7 @@ use bizra_ledger::{Clearance, Executed, OriginGuard, is_predictable};
 use bizra_transaction::{Address, AnyTransaction};
 use bytes::Bytes;
 
-use super::transactions::{Draft, key_of};
+use crate::drafts::{Draft, key_of};
 use crate::random::Random;
 
 /// The numbers of the origins.
