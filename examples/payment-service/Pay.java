@@ -13,7 +13,7 @@ void main(String[] arguments) throws IOException, InterruptedException {
         System.exit(2);
     }
     String token = Files.readString(Path.of(arguments[1])).strip();
-    String body = "{\"recipient\": \"%s\", \"amount\": \"%s\"}".formatted(arguments[3], arguments[4]);
+    String body = "{\"recipient\": \"%s\", \"asset\": 0, \"amount\": \"%s\"}".formatted(arguments[3], arguments[4]);
 
     HttpRequest request = HttpRequest.newBuilder(URI.create(arguments[0] + "/v1/payments"))
             .header("Authorization", "Bearer " + token)

@@ -28,7 +28,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	body, err := json.Marshal(map[string]string{"recipient": os.Args[4], "amount": os.Args[5]})
+	body, err := json.Marshal(map[string]any{"recipient": os.Args[4], "asset": 0, "amount": os.Args[5]})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -235,7 +235,12 @@ pub(crate) fn remedy(reason: &str) -> Option<&'static str> {
         Failure::CapExceeded => "mint less; `asset show` has the supply and the cap",
         Failure::NewKeyUnsigned => "sign with every added key too",
         Failure::EntryChargeUnpaid => {
-            "fund the sender with the coin, which pays for new accounts, holdings, assets and key lists"
+            "new accounts, holdings, assets and key lists cost the coin, so fund the sender, and sign a --fee that covers \
+             their price"
+        }
+        Failure::TagStale => "another transaction has appended a tag first; read the account's tags again",
+        Failure::TagRefused => {
+            "sign with enough keys of the tag's account; its first tag also needs room, and a fee of the entry price"
         }
         _ => return None,
     })

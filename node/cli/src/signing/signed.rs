@@ -66,6 +66,7 @@ impl Signed {
             Response::Expired | Response::ExpiryTooFar | Response::FeeTooLow => format!(
                 "{rejection}: {message}. Create it again with `--nonce {nonce}`, so that it cannot be executed twice"
             ),
+            Response::WrongChain => format!("{rejection}: {message}. Check the node, or sign for its chain"),
             _ => format!(
                 "{rejection}: {message}. To retry transaction {id}, {resend}, so that it cannot be executed twice"
             ),

@@ -60,6 +60,8 @@ liar! {
     get_block: GetBlockRequest -> GetBlockResponse,
     get_chain: GetChainRequest -> GetChainResponse,
     get_proof: GetProofRequest -> GetProofResponse,
+    get_outcomes: GetOutcomesRequest -> GetOutcomesResponse,
+    get_genesis: GetGenesisRequest -> GetGenesisResponse,
     get_epoch_links: GetEpochLinksRequest -> GetEpochLinksResponse,
     get_headers: GetHeadersRequest -> GetHeadersResponse,
     get_checkpoint: GetCheckpointRequest -> GetCheckpointResponse,

@@ -67,7 +67,7 @@ async fn call(pod_uid: &str, path: &str, arguments: &[&str]) -> Result<Value> {
 
 async fn request_payment(pod_uid: &str, key: &str, amount: &str) -> Result<Value> {
     let header = format!("Idempotency-Key: {key}");
-    let body = json!({"recipient": RECIPIENT, "amount": amount}).to_string();
+    let body = json!({"recipient": RECIPIENT, "asset": 0, "amount": amount}).to_string();
     call(pod_uid, "/v1/payments?waitMilliseconds=3000", &["--header", &header, "--data", &body]).await
 }
 

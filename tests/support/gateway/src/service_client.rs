@@ -44,7 +44,7 @@ impl Pool {
     /// Repeats a request until its response is final.
     async fn pay(&self, line: &str) -> String {
         let [id, recipient, amount] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("cannot read {line:?}") };
-        let body = json!({"recipient": recipient, "amount": amount, "memo": id}).to_string();
+        let body = json!({"recipient": recipient, "asset": 0, "amount": amount, "memo": id}).to_string();
 
         let _permit = self.permits.acquire().await.unwrap();
         let idle = self.idle.lock().unwrap().pop();

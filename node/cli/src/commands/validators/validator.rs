@@ -177,6 +177,8 @@ struct ShownValidator {
     power_limit: String,
     on_probation: bool,
     probation_failed: bool,
+    /// True if it is in the latest validator set. It is unknown for an earlier height.
+    is_member: Option<bool>,
     /// Older nodes report none.
     allowance: Option<i64>,
     approvals: Vec<PowerLimitBody>,
@@ -221,10 +223,12 @@ impl ShownValidator {
         };
         let used_allowance = self.allowance.filter(|allowance| *allowance < ALLOWANCE_MAX);
         let standing = [
+            (self.registered && self.is_member == Some(false))
+                .then(|| format!("\nnot in the validator set; its power limit is {}", self.power_limit)),
             (self.power_limit != "0").then(|| format!("\napproved for power {}", self.power_limit)),
             self.on_probation.then(|| "\non probation until it leads a finalized block".to_owned()),
             self.probation_failed.then(|| "\nfailed its probation; start its node, then activate it again".to_owned()),
-            used_allowance.map(|allowance| format!("\nallowance {allowance} of {ALLOWANCE_MAX} skipped transactions")),
+            used_allowance.map(|allowance| format!("\nallowance {allowance} of {ALLOWANCE_MAX} is left")),
             self.policy_vote.as_ref().map(policy),
             self.capacity_vote.as_ref().map(capacity),
         ];
@@ -343,7 +347,15 @@ impl ProveKeyArgs {
 impl ShowArgs {
     async fn run(self) -> Result<(), CliError> {
         let owner = self.owner.address()?;
-        let found = self.node.connect().await?.validator(owner, self.height).await?;
+        let client = self.node.connect().await?;
+        let found = client.validator(owner, self.height).await?;
+
+        let mut is_member = None;
+        if self.height.is_none() {
+            let set = client.ledger().get_validator_set(v1::GetValidatorSetRequest::default()).await?.into_inner();
+            is_member = Some(set.members.iter().any(|member| member.owner == owner.0));
+        }
+
         let shown = ShownValidator {
             registered: found.registered,
             node_name: found.node_name,
@@ -358,6 +370,7 @@ impl ShowArgs {
             power_limit: found.power_limit.to_string(),
             on_probation: found.on_probation,
             probation_failed: found.probation_failed,
+            is_member,
             allowance: found.allowance,
             approvals: found.approvals.into_iter().map(PowerLimitBody::from).collect(),
             policy_vote: found.policy_vote.map(PolicyBody::from),

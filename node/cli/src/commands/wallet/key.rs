@@ -27,13 +27,24 @@ pub(super) fn from_header(headers: &HeaderMap) -> Result<String, Problem> {
     })
 }
 
-/// Reads the key in a path, which the router has percent-decoded.
-pub(super) fn from_path(path: Result<Path<String>, PathRejection>) -> Result<String, Problem> {
-    let Path(key) = path.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
+/// A key in a path.
+pub(super) struct PathKey {
+    pub(super) key: String,
+    /// True if the caller may mean another key: it may have encoded this one twice, or a header would have changed it.
+    pub(super) is_ambiguous: bool,
+}
+
+/// Reads the key in a path, which the router has percent-decoded. Quotes mean the same as in the header.
+pub(super) fn from_path(path: Result<Path<String>, PathRejection>) -> Result<PathKey, Problem> {
+    let Path(text) = path.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
+    let key = unquote(&text).unwrap_or_else(|| text.clone());
     if !(1..=ID_MAX_BYTES).contains(&key.len()) || key.contains('\0') {
         return Err(Problem::bad_request(format!("a key must have 1 to {ID_MAX_BYTES} bytes, and no NUL character")));
     }
-    Ok(key)
+
+    let is_escape = |[percent, digits @ ..]: &[u8; 3]| *percent == b'%' && digits.iter().all(u8::is_ascii_hexdigit);
+    let is_ambiguous = text.starts_with('"') || text.trim() != text || text.as_bytes().array_windows().any(is_escape);
+    Ok(PathKey { key, is_ambiguous })
 }
 
 fn is_valid(key: &str) -> bool {

@@ -13,7 +13,7 @@ use bizra_node::api::Problem;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::key;
+use super::key::{self, PathKey};
 use super::limits::Limits;
 use super::request::{Parties, PaymentRequest, ValidRequest};
 use super::response::{OpenPayments, Payment, unknown_nonces, wallet_problem};
@@ -51,6 +51,15 @@ impl Payments {
         }
         let status = self.wallet.status(stored.id()).await.map_err(wallet_problem)?;
         Ok(status.map_or(state, |status| status.state))
+    }
+
+    async fn cancel(&self, key: &str, timeout: Duration) -> Result<Payment, Problem> {
+        let status = self.wallet.cancel(key, Some(timeout)).await.map_err(wallet_problem)?;
+        if let PaymentState::Applied(receipt) = status.state {
+            let detail = format!("it is too late: transaction {} was applied at height {}", receipt.id, receipt.height);
+            return Err(Problem::new(StatusCode::CONFLICT, "AlreadyApplied", detail));
+        }
+        self.describe(key).await
     }
 
     async fn describe(&self, key: &str) -> Result<Payment, Problem> {
@@ -145,14 +154,14 @@ fn body_problem(rejection: &BytesRejection) -> Problem {
     get,
     path = "/v1/payments/{key}",
     operation_id = "getPayment",
-    params(("key" = String, Path, description = "The idempotency key, percent-encoded", min_length = 1)),
+    params(("key" = String, Path, description = "The idempotency key", min_length = 1)),
     responses((status = 200, description = "The payment, in any state.", body = Payment), Problem),
 )]
 pub(super) async fn look_up(
     State(payments): State<Arc<Payments>>,
     path: Result<Path<String>, PathRejection>,
 ) -> Result<Json<Payment>, Problem> {
-    payments.describe(&key::from_path(path)?).await.map(Json)
+    payments.describe(&key::from_path(path)?.key).await.map(Json)
 }
 
 /// Cancel a payment.
@@ -160,9 +169,12 @@ pub(super) async fn look_up(
 /// A key that has no payment yet can never be paid afterward.
 #[utoipa::path(
     post,
-    path = "/v1/payments/{key}/cancel",
-    operation_id = "cancelPayment",
-    params(("key" = String, Path, description = "The idempotency key, percent-encoded", min_length = 1), WaitQuery),
+    path = "/v1/cancellations",
+    operation_id = "cancel",
+    params(
+        ("Idempotency-Key" = String, Header, pattern = "^[ -~]+$", description = "The same header as in the payment"),
+        WaitQuery,
+    ),
     responses(
         (status = 200, description = "The payment was not applied and never will be.", body = Payment),
         (status = 409, description = "It is too late: the payment was applied.",
@@ -172,17 +184,40 @@ pub(super) async fn look_up(
 )]
 pub(super) async fn cancel(
     State(payments): State<Arc<Payments>>,
+    headers: HeaderMap,
+    query: Result<Query<WaitQuery>, QueryRejection>,
+) -> Result<Json<Payment>, Problem> {
+    payments.cancel(&key::from_header(&headers)?, wait_time(query)?).await.map(Json)
+}
+
+/// Cancel a payment by a key in the path.
+///
+/// An unused key with quotes, outer spaces or a percent escape is refused, because it may stand for a paid one.
+#[utoipa::path(
+    post,
+    path = "/v1/payments/{key}/cancel",
+    operation_id = "cancelPayment",
+    params(("key" = String, Path, description = "The idempotency key", min_length = 1), WaitQuery),
+    responses(
+        (status = 200, description = "The payment was not applied and never will be.", body = Payment),
+        (status = 409, description = "It is too late: the payment was applied.",
+         body = Problem, content_type = "application/problem+json"),
+        Problem,
+    ),
+)]
+pub(super) async fn cancel_by_path(
+    State(payments): State<Arc<Payments>>,
     path: Result<Path<String>, PathRejection>,
     query: Result<Query<WaitQuery>, QueryRejection>,
 ) -> Result<Json<Payment>, Problem> {
-    let key = key::from_path(path)?;
-    let status = payments.wallet.cancel(&key, Some(wait_time(query)?)).await.map_err(wallet_problem)?;
-
-    if let PaymentState::Applied(receipt) = status.state {
-        let detail = format!("it is too late: transaction {} was applied at height {}", receipt.id, receipt.height);
-        return Err(Problem::new(StatusCode::CONFLICT, "AlreadyApplied", detail));
+    let PathKey { key, is_ambiguous } = key::from_path(path)?;
+    if is_ambiguous && payments.find(&key).await?.is_none() {
+        return Err(Problem::bad_request(
+            "no payment has this key, but its quotes, spaces or percent escapes may stand for another; send the \
+             payment's Idempotency-Key header to POST /v1/cancellations",
+        ));
     }
-    payments.describe(&key).await.map(Json)
+    payments.cancel(&key, wait_time(query)?).await.map(Json)
 }
 
 #[derive(Deserialize, IntoParams)]

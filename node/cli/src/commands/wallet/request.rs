@@ -5,9 +5,7 @@
 use axum::Json;
 use bizra_client::{action_from_json, keyless_recipient, payment_action};
 use bizra_simplex::types::Digest;
-use bizra_transaction::{
-    Address, AnyAction, AssetId, ChainId, Envelope, Instruction, PartyAction, Terms, UnsignedTransaction,
-};
+use bizra_transaction::{Address, AnyAction, ChainId, Envelope, Instruction, PartyAction, Terms, UnsignedTransaction};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use serde_with::skip_serializing_none;
@@ -15,16 +13,17 @@ use utoipa::ToSchema;
 
 use crate::signing::keyring::Keyring;
 
-/// Either `recipient` and `amount`, or `actions`.
+/// Either `recipient`, `asset` and `amount`, or `actions`.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(examples(json!({
-    "recipient": "bizra132yw8ht5p8cetl2jmvknewjawt9xwzdlrk2pyxlnwjyqrdq0dawq5dznpm", "amount": "250", "memo": "order 17",
+    "recipient": "bizra132yw8ht5p8cetl2jmvknewjawt9xwzdlrk2pyxlnwjyqrdq0dawq5dznpm", "asset": 0, "amount": "250",
+    "memo": "order 17",
 })))]
 pub(super) struct PaymentRequest {
     recipient: Option<AccountAddress>,
     amount: Option<BaseUnits>,
-    /// Number of the asset. Defaults to 0, the chain's coin.
+    /// Number of the asset. The chain's coin is 0.
     #[schema(value_type = Option<u64>, maximum = 4_294_967_295_u32)]
     asset: Option<u32>,
     /// Actions that are applied together or not at all.
@@ -158,8 +157,7 @@ impl ValidRequest {
 impl PaymentRequest {
     fn into_actions(self, account: Address) -> Result<Vec<PartyAction>, String> {
         match self {
-            Self { recipient: Some(recipient), amount: Some(amount), asset, actions: None, .. } => {
-                let asset = asset.unwrap_or(AssetId::COIN.0);
+            Self { recipient: Some(recipient), amount: Some(amount), asset: Some(asset), actions: None, .. } => {
                 let payment = json!({"kind": "Pay", "asset": asset, "recipient": recipient, "amount": amount});
                 Ok(vec![action_from_json(&payment, account)?])
             }
@@ -169,7 +167,9 @@ impl PaymentRequest {
                 };
                 actions.iter().enumerate().map(read).collect()
             }
-            _ => Err("send either recipient and amount with an optional asset, or actions".to_owned()),
+            _ => {
+                Err(r#"send either recipient, asset and amount, or actions; the chain's coin is "asset": 0"#.to_owned())
+            }
         }
     }
 }

@@ -44,6 +44,7 @@ pub(super) fn api(payments: Payments, monitor: &Arc<Monitor>, tokens: Tokens, ma
     let others = OpenApiRouter::new()
         .routes(routes!(payments::look_up))
         .routes(routes!(payments::cancel))
+        .routes(routes!(payments::cancel_by_path))
         .routes(routes!(payments::list_open))
         .route_layer(from_fn_with_state(Capacity::new(OTHER_REQUESTS_MAX), limit_concurrency));
 

@@ -85,6 +85,9 @@ fn a_member_that_is_cut_off_and_its_full_node_send_clients_to_other_nodes() {
         for path in [&account, &format!("{account}/keys"), &transaction, &format!("{transaction}/proof")] {
             assert_eq!(devnet.get(node, path).unwrap().0, 503, "{path}");
         }
+        for path in [&format!("{account}/tags"), "/v1/validator-sets/latest"] {
+            assert_eq!(devnet.get(node, path).unwrap().0, 503, "{path}");
+        }
         assert_eq!(devnet.get(node, &format!("{account}?height=1")).unwrap().0, 200);
         let is_refused = |(status, _): &(u16, String)| *status == 503;
         wait("a refusal", || devnet.post(node, "/v1/transactions", r#"{"transaction":"00"}"#).filter(is_refused));

@@ -189,6 +189,14 @@ impl Ledger for ByzantineProxy {
         not_served()
     }
 
+    async fn get_outcomes(&self, _: Request<v1::GetOutcomesRequest>) -> Answer<v1::GetOutcomesResponse> {
+        not_served()
+    }
+
+    async fn get_genesis(&self, _: Request<v1::GetGenesisRequest>) -> Answer<v1::GetGenesisResponse> {
+        not_served()
+    }
+
     async fn get_account(&self, _: Request<v1::GetAccountRequest>) -> Answer<v1::GetAccountResponse> {
         not_served()
     }

@@ -30,6 +30,7 @@ mod mixed_releases;
 mod open_payments;
 mod operator;
 mod outage;
+mod outcomes;
 mod overload;
 mod paths;
 mod payment_service;

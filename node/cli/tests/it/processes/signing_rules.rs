@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use bizra_client::{Client, Payment, Signer, Wallet};
 use bizra_simplex::types::Digest;
 use bizra_transaction::AnyTransaction;
 use serde_json::json;
@@ -47,6 +48,7 @@ fn sign_with_every_command(terminal: &Terminal) -> Vec<&'static str> {
 
     terminal.ok("stake reserve 1000 --wait 120");
     terminal.ok("validator register newcomer --wait 120");
+    terminal.prints("validator show @owner", &["not in the validator set; its power limit is 0"]);
     terminal.ok("validator approve @first --power 1 --key v0/owner.key --wait 120");
     [vec!["Transfer"; 7], vec!["ReserveStake", "RegisterValidator", "ApproveValidator"]].concat()
 }
@@ -155,7 +157,7 @@ fn the_default_fee_covers_new_entries_and_a_vote_cannot_raise_what_a_signed_paym
 
     terminal.ok("validator approve-policy --entry-price 100 --key v0/owner.key --wait 120");
     wait_until(&terminal, "/capacity/entryPrice", "100");
-    terminal.fails("tx submit early", "EntryChargeUnpaid");
+    terminal.fails("tx submit early", "EntryChargeUnpaid; new accounts, holdings, assets and key lists cost the coin");
     assert_eq!(balance("@first"), "999");
 
     // Both the wallet and a command with its own nonce sign the cap. Only a new account is charged for.
@@ -177,4 +179,22 @@ fn the_default_fee_covers_new_entries_and_a_vote_cannot_raise_what_a_signed_paym
     terminal.ok("keys set @holder --threshold 1 --from @holder --key holder.key --sponsor owner.key");
     terminal.save("rows.csv", "id,recipient,amount\n1,@second,1.00 EUR\n");
     terminal.ok("payout rows.csv --asset 1 --batch only");
+}
+
+#[test]
+fn a_running_wallet_signs_for_a_new_price_as_soon_as_the_node_reports_it() {
+    let terminal = Terminal::start(&["--epoch-blocks", "32"]);
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let signer = Signer::from_key_file(terminal.devnet.path("owner.key")).unwrap();
+    let client = runtime.block_on(Client::connect(&terminal.devnet.url(0))).unwrap();
+    let wallet = runtime.block_on(Wallet::builder(client, signer).open()).unwrap();
+    let pay = |name: &str| runtime.block_on(wallet.pay(Payment::new(terminal.expand(name).parse().unwrap(), 1)));
+
+    // The payments keep the wallet's view recent, and make blocks.
+    terminal.ok("validator approve-policy --entry-price 100 --key v0/owner.key --wait 120");
+    wait("the new price", || {
+        pay("@first").unwrap();
+        terminal.devnet.json(0, "/v1/chain").filter(|chain| chain["capacity"]["entryPrice"] == "100")
+    });
+    pay("@second").unwrap();
 }

@@ -278,7 +278,7 @@ fn queued(view: &OwnerView, held: u64, power: u64) -> Next {
     }
     let epoch = view.set.epoch.saturating_add(1);
     let message = format!(
-        "its current power is {held}; the change takes effect in epoch {epoch}, or later if the changes queued before it amount to a third of the power"
+        "its current power is {held}; the change takes effect in epoch {epoch}, or later while the changes queued before it and the validators on probation amount to a third of the power, or while its owner has no budget for an early epoch"
     );
     Next::Wait(Reason::new(Code::Queued, message))
 }

@@ -136,6 +136,14 @@ impl Ledger for AdminPort {
         unused()
     }
 
+    async fn get_outcomes(&self, _: Request<v1::GetOutcomesRequest>) -> Reply<v1::GetOutcomesResponse> {
+        unused()
+    }
+
+    async fn get_genesis(&self, _: Request<v1::GetGenesisRequest>) -> Reply<v1::GetGenesisResponse> {
+        unused()
+    }
+
     async fn get_proof(&self, _: Request<v1::GetProofRequest>) -> Reply<v1::GetProofResponse> {
         unused()
     }

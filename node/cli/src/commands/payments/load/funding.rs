@@ -6,8 +6,8 @@ use std::time::Duration;
 use bizra_client::{Client, retry};
 use bizra_node::api::ADDRESSES_MAX;
 use bizra_proto::v1::accounts_client::AccountsClient;
-use bizra_proto::v1::{AccountState, GetAccountsRequest, GetChainResponse};
-use bizra_transaction::AnyAction;
+use bizra_proto::v1::{AccountState, GetAccountsRequest, GetChainResponse, ListTagsRequest};
+use bizra_transaction::{AnyAction, TagHead};
 use bytes::Bytes;
 use ed25519_zebra::SigningKey;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -79,6 +79,20 @@ async fn read_group(client: &Client, keys: &[SigningKey]) -> Result<Vec<AccountS
     let reads: Vec<_> = keys.iter().map(|key| retry(|| client.account(owner_key::address(key)))).collect();
     let accounts = stream::iter(reads).buffered(READS_PER_GROUP);
     Ok(accounts.map_ok(|account| AccountState { balance: account.balance, nonce: account.nonce }).try_collect().await?)
+}
+
+/// Returns the head of each account's tags. Only an account that has sent a transaction can have any.
+pub(super) async fn read_heads(client: &Client, keys: &[SigningKey], nonces: &[u64]) -> Result<Vec<TagHead>, CliError> {
+    let read = async |key: &SigningKey, nonce: u64| -> Result<TagHead, CliError> {
+        if nonce == 0 {
+            return Ok(TagHead::default());
+        }
+        let request = ListTagsRequest { address: owner_key::address(key).0.to_vec(), from: u64::MAX };
+        let head = AccountsClient::new(client.channel()).list_tags(request).await?.into_inner().head;
+        head.try_into().map(TagHead).map_err(|_| CliError::Failed("the node returned an invalid head".to_owned()))
+    };
+    let reads: Vec<_> = keys.iter().zip(nonces).map(|(key, nonce)| read(key, *nonce)).collect();
+    stream::iter(reads).buffered(READS_PER_GROUP).try_collect().await
 }
 
 async fn fund(

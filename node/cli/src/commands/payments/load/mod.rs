@@ -86,6 +86,9 @@ pub struct RunArgs {
     /// Issue an asset, and make this many payments in it with each transaction, from 1 to 16. Needs protocol version 5.
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=16))]
     pub asset_payments: Option<u8>,
+    /// Give each transaction a tag, with which a payment's ID travels on the chain. Needs protocol version 8.
+    #[arg(long)]
+    pub tags: bool,
     /// Size of each transfer's memo, at most 512. The default gives transfers of 278 bytes.
     #[arg(
         long,
@@ -182,6 +185,7 @@ impl RunArgs {
             funding::prepare(&first, &chain, &keys[..1], needed, self.sponsor_key.as_deref()).await?;
             asset = Some(asset::issue(&first, target, &keys, &mut nonces[0], payments).await?);
         }
+        let heads = if self.tags { Some(funding::read_heads(&first, &keys, &nonces).await?) } else { None };
 
         progress(format_args!("signing {} transactions", self.transactions()));
         let streams = NonZeroUsize::new(clients.len()).unwrap_or(NonZeroUsize::MIN);
@@ -189,6 +193,7 @@ impl RunArgs {
         let options = PlanOptions { target, memo_bytes: self.memo_bytes, parties, end, rate, streams };
         let mut plan = Plan::new(options, keys, nonces);
         plan.asset = asset;
+        plan.heads = heads;
         let spool = self.sign_into.as_deref().map(|directory| {
             Spool::sign(plan.clone(), chain.finalized_height, directory).map_err(|error| {
                 CliError::Failed(format!("cannot sign into {}: {error}; check --sign-into", directory.display()))

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use bizra_transaction::{AnyAction, Instruction};
+use bizra_transaction::{AnyAction, Instruction, Tag, TagHead, TagLink};
 use ed25519_zebra::SigningKey;
 
 use super::asset::AssetLoad;
@@ -36,6 +36,8 @@ pub(super) const FIRST_SECONDS_MAX: u64 = 600;
 pub(super) struct Plan {
     /// The asset to pay in instead of the coin.
     pub(super) asset: Option<AssetLoad>,
+    /// The head of each account's tags, if the transactions have tags.
+    pub(super) heads: Option<Vec<TagHead>>,
     target: Target,
     memo: Vec<u8>,
     parties: Parties,
@@ -69,6 +71,7 @@ struct Slot {
     /// Its position in the run.
     number: u64,
     nonce: u64,
+    tag: Option<TagLink>,
     due: Duration,
 }
 
@@ -89,6 +92,7 @@ impl Plan {
         let PlanOptions { target, memo_bytes, parties, end, rate, streams } = options;
         Self {
             asset: None,
+            heads: None,
             target,
             memo: MEMO.bytes().chain(std::iter::repeat(b' ')).take(memo_bytes.into()).collect(),
             parties,
@@ -148,7 +152,8 @@ impl Plan {
             if let Some(nonce) = self.nonces.get_mut(account)
                 && let Some(slots) = slots.get_mut(account % self.streams)
             {
-                slots.push(Slot { account, number: first + index, nonce: *nonce, due });
+                let tag = self.heads.as_mut().map(|heads| next_tag(&self.keys[account], *nonce, &mut heads[account]));
+                slots.push(Slot { account, number: first + index, nonce: *nonce, tag, due });
                 *nonce += 1;
             }
         }
@@ -175,9 +180,20 @@ impl Plan {
         } else {
             AnyAction::Transfer { recipient: recipient(1), amount: AMOUNT, memo }
         };
-        let bytes = self.target.sign(key, &action, slot.nonce, expiry_height).ok()?;
-        Some(Scheduled { due: slot.due, bytes })
+        let mut unsigned = self.target.prepare(key, &action, slot.nonce, expiry_height).ok()?;
+        if let Some(link) = slot.tag {
+            unsigned = unsigned.with_tag(link).ok()?;
+        }
+        Some(Scheduled { due: slot.due, bytes: unsigned.sign(key).ok()? })
     }
+}
+
+/// Returns the tag of an account's transaction, whose ID is its nonce, and advances the account's head.
+fn next_tag(key: &SigningKey, nonce: u64, head: &mut TagHead) -> TagLink {
+    let account = owner_key::address(key);
+    let link = TagLink { account, previous: *head, tag: Tag::of(account, &nonce.to_string()) };
+    *head = link.head();
+    link
 }
 
 #[cfg(test)]

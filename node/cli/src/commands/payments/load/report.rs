@@ -98,7 +98,8 @@ impl Report {
             rate: arguments.rate.get(),
             accounts: arguments.accounts.get(),
             transaction_bytes: target.transaction_bytes(arguments.asset_payments.unwrap_or(1))
-                + u32::from(arguments.memo_bytes),
+                + u32::from(arguments.memo_bytes)
+                + u32::from(arguments.tags) * bizra_transaction::TagLink::BYTES as u32,
             offered,
             ..Summary::default()
         };

@@ -3,7 +3,7 @@
 use bizra_client::{Client, SigningContext, SigningRules};
 use bizra_proto::v1::GetChainResponse;
 use bizra_simplex::types::Digest;
-use bizra_transaction::{AnyAction, ChainId, Terms};
+use bizra_transaction::{AnyAction, ChainId, Terms, UnsignedTransaction};
 use bytes::Bytes;
 use ed25519_zebra::SigningKey;
 
@@ -54,10 +54,21 @@ impl Target {
         nonce: u64,
         expiry_height: u64,
     ) -> Result<Bytes, CliError> {
+        self.prepare(key, action, nonce, expiry_height)?.sign(key).map_err(CliError::failed)
+    }
+
+    /// Encodes such a transaction.
+    pub(super) fn prepare(
+        self,
+        key: &SigningKey,
+        action: &AnyAction<'_>,
+        nonce: u64,
+        expiry_height: u64,
+    ) -> Result<UnsignedTransaction, CliError> {
         let sender = owner_key::address(key);
         let terms = Terms { chain: self.chain, nonce, fee: self.rules.default_fee(sender, action), expiry_height };
         let context = SigningContext { terms, genesis_hash: self.genesis_hash };
-        context.prepare(sender, &[sender], action).map_err(CliError::failed)?.sign(key).map_err(CliError::failed)
+        context.prepare(sender, &[sender], action).map_err(CliError::failed)
     }
 
     /// A chain of this protocol version.

@@ -27,7 +27,7 @@ async fn a_key_keeps_its_outcome_and_refuses_another_body() {
     assert_eq!(success(&setup.get("/v1/payments/order%201%2Fa").await), paid);
     assert_eq!(setup.pay("too-much", u64::MAX).await.body, too_much.body);
 
-    let other_memo = json!({"recipient": RECIPIENT, "amount": "250", "memo": "other"});
+    let other_memo = json!({"recipient": RECIPIENT, "asset": 0, "amount": "250", "memo": "other"});
     problem(&setup.request("order 1/a", &other_memo).await, 422, "KeyInUse");
     problem(&setup.pay("order 1/a", 251).await, 422, "KeyInUse");
     problem(&setup.pay("too-much", 1).await, 422, "KeyInUse");
@@ -37,6 +37,39 @@ async fn a_key_keeps_its_outcome_and_refuses_another_body() {
     let metrics = Metrics(setup.get("/metrics").await.body);
     assert_eq!(metrics.count("bizra_wallet_requests_total", &["route=\"/v1/payments\"", "status=\"422\""]), 3);
     assert!(!metrics.0.contains("order"), "{}", metrics.0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_string_names_one_payment_on_every_route() {
+    let setup = Setup::serving(&[]);
+    let cancel = async |key: &str| setup.post("/v1/cancellations", &[("idempotency-key", key)], &json!({})).await;
+
+    let paid = success(&setup.pay("\"java/17\"", 250).await);
+    assert_eq!(success(&setup.get("/v1/payments/%22java%2F17%22").await), paid);
+    for answer in [setup.cancel("%22java%2F17%22").await, cancel("\"java/17\"").await, cancel("java/17").await] {
+        problem(&answer, 409, "AlreadyApplied");
+    }
+
+    // Each of these could be a paid key in another form.
+    for path in ["java%252F17", "%20java%2F17", "%22unused%22"] {
+        assert!(problem(&setup.cancel(path).await, 400, "BadRequest").contains("/v1/cancellations"), "{path}");
+    }
+    assert_eq!(success(&cancel("100%25").await)["reason"], "Canceled");
+    assert_eq!(success(&setup.cancel("100%2525").await)["reason"], "Canceled");
+    problem(&setup.pay("100%25", 1).await, 402, "Canceled");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_payment_without_an_asset_is_refused_and_keeps_its_key() {
+    let setup = Setup::serving(&[]);
+    let missing = json!({"recipient": RECIPIENT, "amount": "1250"});
+    let null = json!({"recipient": RECIPIENT, "amount": "1250", "asset": null});
+    for body in [missing, null] {
+        assert!(problem(&setup.request("order", &body).await, 400, "BadRequest").contains(r#""asset": 0"#));
+    }
+
+    success(&setup.pay("order", 7).await);
+    assert_eq!(setup.received(), 7);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -105,7 +105,7 @@ impl Setup {
 }
 
 fn payment(amount: u64) -> Value {
-    json!({"recipient": RECIPIENT, "amount": amount.to_string()})
+    json!({"recipient": RECIPIENT, "asset": 0, "amount": amount.to_string()})
 }
 
 fn pay_action(amount: u64) -> Value {
