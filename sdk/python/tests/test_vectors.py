@@ -86,6 +86,21 @@ def test_atomic(case):
         unsigned.sign(*local, signatures=[remote.sign(signed.encoded)])
 
 
+@cases("tags")
+def test_tag(case):
+    link = bizra.TagLink.of(case["account"], case["paymentId"], bytes.fromhex(case["previous"]))
+    assert (link.tag.hex(), link.head.hex()) == (case["tag"], case["head"])
+
+    untagged = Transaction.decode(bytes.fromhex(case["untagged"]))
+    terms = {name: getattr(untagged, name) for name in ("chain_id", "genesis_hash", "nonce", "fee", "expiry_height")}
+    unsigned = bizra.UnsignedTransaction.decode(untagged.message)
+    tagged = unsigned.body.prepare(untagged.sender, untagged.signers, tag=link, **terms)
+    assert tagged.message.hex() == case["message"]
+
+    decoded = Transaction.decode(bytes.fromhex(case["transaction"]))
+    assert (decoded.id, decoded.body, decoded.tag, untagged.tag) == (case["id"], untagged.body, link, None)
+
+
 @cases("fees")
 def test_default_fee(case):
     chain = bizra.Chain("a", "", 0, 0, int(case["minimumFee"]), case["protocolVersion"], int(case["entryPrice"]))

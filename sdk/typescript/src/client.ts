@@ -3,7 +3,7 @@
 import { checkAsset } from './actions.js';
 import { Address } from './address.js';
 import { Batches, type BatchOptions, type BatchResult } from './batch.js';
-import { checkU64, toHex } from './bytes.js';
+import { checkInteger, checkU64, concat, toHex } from './bytes.js';
 import { ApiError, FormatError } from './errors.js';
 import { followEvents, type EventOptions, type LedgerEvent } from './events.js';
 import { Http, type ClientOptions, type RequestOptions } from './http.js';
@@ -27,6 +27,7 @@ import { defaultFee } from './signing-rules.js';
 import { prepareAtomic, type AtomicFields, type Transaction, type UnsignedTransaction } from './transaction.js';
 
 const RECEIPT_WAIT_MS = 5_000;
+const GENESIS_MAX_BYTES = 4n << 30n;
 
 export interface ReadOptions extends RequestOptions {
   /** With `false`, a transient failure is thrown at once. */
@@ -198,8 +199,7 @@ export class Client {
     const receipt = await this.receipt(id, { waitMs: RECEIPT_WAIT_MS, signal });
     if (!receipt?.transaction) throw new ApiError(404, 'NotFound', `the node does not store transaction ${id}`);
 
-    const isEarly = (error: unknown) => hasReason(error, 'FutureHeight', 'NotFound');
-    const poll = (path: string) => retry(() => this.#read(path, { signal }), isEarly, signal);
+    const poll = (path: string) => this.#awaitProof(path, { signal });
     const proof = await poll(`/v1/transactions/${receipt.id}/proof`);
     const headers = (await poll(`/v1/checkpoints/${proof.u64('checkpoint')}/headers`)).bytes('headers');
 
@@ -214,6 +214,28 @@ export class Client {
       headers: toHex(headers),
       signers: signatures.map(({ signer }) => new Fields(members[signer]).hash('consensusKey')),
     });
+  }
+
+  /** Waits for the node's proof of receipts in one block, and returns its JSON. A `Verifier` checks it. */
+  async outcomes(height: bigint, indices: readonly number[], options: RequestOptions = {}): Promise<object> {
+    const positions = indices.map((index) => checkInteger(index, 'an index', 2 ** 32 - 1)).join();
+    const path = `/v1/blocks/${checkU64(height, 'height')}/outcomes?indices=${positions}`;
+    return (await this.#awaitProof(path, options)).values;
+  }
+
+  /** Downloads the exact bytes of the genesis file. Compare their hash with one that you trust. */
+  async genesisFile(options: RequestOptions = {}): Promise<Uint8Array> {
+    const pages: Uint8Array[] = [];
+    for (let offset = 0; ; ) {
+      const body = await this.#read(`/v1/genesis?offset=${offset}`, options);
+      const content = body.bytes('content');
+      const size = body.u64('size');
+      if (content.length === 0 || size > GENESIS_MAX_BYTES) throw new FormatError(`invalid genesis of ${size} bytes`);
+
+      pages.push(content);
+      offset += content.length;
+      if (offset >= size) return concat(...pages);
+    }
   }
 
   /** Returns the links of all completed epochs, starting with the epoch `from`, for `verifyReceipt`. */
@@ -241,6 +263,11 @@ export class Client {
       links.push(...page);
       from = next;
     }
+  }
+
+  #awaitProof(path: string, { signal }: RequestOptions): Promise<Fields> {
+    const isEarly = (error: unknown) => hasReason(error, 'FutureHeight', 'NotFound');
+    return retry(() => this.#read(path, { signal }), isEarly, signal);
   }
 
   #readPages(path: string, { minHeight = 0n, ...options }: ReportOptions, query = ''): Promise<Pages> {

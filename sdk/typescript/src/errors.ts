@@ -75,7 +75,7 @@ export type ReceiptReason =
   | 'InvalidSignature'
   | 'NoQuorum';
 
-/** An offline receipt does not prove its transaction. */
+/** An offline receipt or a node's proof does not prove its transaction. */
 export class ReceiptError extends BizraError {
   override name = 'ReceiptError';
   constructor(readonly reason: ReceiptReason, detail: string) {

@@ -27,6 +27,7 @@ export { formatValidatorList, parseValidatorList, validatorsFromGenesis } from '
 export { advanceValidators, verifyReceipt } from './receipt/verify.js';
 export { formatWithUnit } from './reports.js';
 export { secretKeySigner } from './signer.js';
+export { headAfter, tagLink } from './tag.js';
 export {
   decodeMessage,
   decodeTransaction,
@@ -37,6 +38,7 @@ export {
   signTransfer,
   transferMessage,
 } from './transaction.js';
+export { Verifier } from './verifier.js';
 export { Wallet } from './wallet/wallet.js';
 
 export type { Action, AssetDefinition, KeyList, Powers, Roles } from './actions.js';
@@ -45,6 +47,7 @@ export type { AtomicRequest, ReadOptions, ReportOptions, StateOptions } from './
 export type { Blocker, DecodeReason, ReceiptReason } from './errors.js';
 export type { EventOptions, LedgerEvent } from './events.js';
 export type { ClientOptions, RequestOptions } from './http.js';
+export type { ProvenOutcome } from './receipt/outcomes.js';
 export type { Validator, ValidatorList } from './receipt/validators.js';
 export type { VerifiedReceipt } from './receipt/verify.js';
 export type { Change, Changes, Gap, ListedHolding, Movement, Period, Statement, Unit } from './reports.js';
@@ -52,6 +55,7 @@ export type { Account, AccountKeys, Asset, Chain, Holding, Receipt } from './res
 export type { Signer } from './signer.js';
 export type { Journal, JournalEntry } from './store/journal.js';
 export type { Store } from './store/store.js';
+export type { TagLink } from './tag.js';
 export type { AtomicFields, Memo, Transaction, Transfer, TransferFields, UnsignedTransaction } from './transaction.js';
 export type { Logger } from './wallet/context.js';
 export type { Sponsor } from './wallet/keyring.js';

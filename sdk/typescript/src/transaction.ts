@@ -10,6 +10,7 @@ import { verifySignature } from './ed25519.js';
 import { DecodeError, FormatError, SignerError } from './errors.js';
 import { nativeCrypto } from './native.js';
 import { signChecked, type Signer } from './signer.js';
+import { HEAD_BYTES, TAG_BYTES, type TagLink } from './tag.js';
 
 const FORMAT_1_PREFIX = utf8('bizra/v1/transaction\0');
 const FORMAT_2_PREFIX = utf8('bizra/v2/transaction\0');
@@ -22,6 +23,8 @@ const SIGNERS_MAX = 16;
 /** The sender is one of the parties. */
 const PARTIES_MAX = 4;
 const ACTIONS_MAX = 16;
+/** Added to the number of other parties if a tag follows their addresses. */
+const HAS_TAG = 128;
 /** Set in the first byte of a policy vote that includes a capacity. */
 const HAS_CAPACITY = 0x80;
 const CAPACITY_BYTES = 17;
@@ -71,6 +74,7 @@ export interface AtomicFields extends Terms {
   signers: readonly (Address | string)[];
   actions: readonly Action<Address | string>[];
   memo?: Memo;
+  tag?: TagLink;
 }
 
 interface Envelope extends Readonly<Terms> {
@@ -81,6 +85,7 @@ interface Envelope extends Readonly<Terms> {
   readonly genesisHash: string | undefined;
   /** The keys that sign, in the order of their signatures. */
   readonly signers: readonly Address[];
+  readonly tag: TagLink | undefined;
 }
 
 export interface TransferBody {
@@ -144,10 +149,10 @@ export function prepareAtomic(fields: AtomicFields): UnsignedTransaction {
 
 /** Encodes a message in format 2. Only decoding it checks all rules. */
 export function atomicMessage(fields: AtomicFields): Uint8Array {
-  const { sender, actions, genesisHash } = fields;
+  const { sender, actions, genesisHash, tag } = fields;
   if (!/^[0-9a-f]{64}$/i.test(genesisHash)) throw new FormatError('genesisHash must be 64 hex digits');
   const signers = distinct(fields.signers);
-  const parties = partiesOf(sender, actions);
+  const parties = partiesOf(sender, actions, tag);
   checkCounts(signers.length, parties.length, actions.length);
 
   const indexOf = (party: Address | string) => parties.findIndex((other) => other.equals(party));
@@ -155,8 +160,9 @@ export function atomicMessage(fields: AtomicFields): Uint8Array {
     FORMAT_2_PREFIX,
     writeHeader(2, signers.length, sender, fields),
     fromHex(genesisHash),
-    uint(parties.length - 1, 1),
+    uint(parties.length - 1 + (tag ? HAS_TAG : 0), 1),
     ...parties.slice(1).map(({ bytes }) => bytes),
+    ...(tag ? [writeTag(tag, indexOf(tag.account))] : []),
     uint(actions.length, 1),
     ...actions.map((action, index) => inAction(index, () => writeAction(action, indexOf(action.party)))),
     writeMemo(fields.memo),
@@ -243,9 +249,16 @@ function writeMemo(memo: Memo | undefined): Uint8Array {
   return concat(uint(bytes.length, 2), bytes);
 }
 
-/** The sender, and then the other parties in the order of their first action. */
-function partiesOf(sender: Address | string, actions: AtomicFields['actions']): Address[] {
-  return distinct([sender, ...actions.map(({ party }) => party)]);
+function writeTag({ previous, tag }: TagLink, party: number): Uint8Array {
+  if (previous.length !== HEAD_BYTES || tag.length !== TAG_BYTES) {
+    throw new FormatError(`a head must have ${HEAD_BYTES} bytes, and a tag ${TAG_BYTES}`);
+  }
+  return concat(uint(party, 1), previous, tag);
+}
+
+/** The sender, the other parties in the order of their first action, and the tag's account. */
+function partiesOf(sender: Address | string, actions: AtomicFields['actions'], tag: TagLink | undefined): Address[] {
+  return distinct([sender, ...actions.map(({ party }) => party), tag?.account ?? sender]);
 }
 
 function decode(bytes: Uint8Array): Envelope & Body {
@@ -264,18 +277,34 @@ function decode(bytes: Uint8Array): Envelope & Body {
   const terms = { chainId, nonce: reader.u64(), fee: reader.u64(), expiryHeight: reader.u64() };
 
   const genesisHash = isFormat2 ? toHex(reader.take(32)) : undefined;
-  const body = isFormat2 ? readActions(reader, sender, kindOrSigners) : readBody(reader, kindOrSigners);
+  const parties = isFormat2 ? readParties(reader, sender) : undefined;
+  const body = parties ? readActions(reader, parties, kindOrSigners) : readBody(reader, kindOrSigners);
   const signers = isFormat2 ? readKeys(reader, kindOrSigners) : [sender];
   reader.take(signers.length * SIGNATURE_BYTES);
   reader.end();
 
   checkTerms(chainId, terms.expiryHeight);
-  return { id: transactionId(bytes), sender, ...terms, genesisHash, signers, ...body };
+  return { id: transactionId(bytes), sender, ...terms, genesisHash, signers, tag: parties?.tag, ...body };
 }
 
-/** Reads the parties, the actions and the memo of format 2. */
-function readActions(reader: Reader, sender: Address, signers: number): Body {
-  const parties = [sender, ...Array.from({ length: reader.uint(1) }, () => new Address(reader.take(32)))];
+interface Parties {
+  parties: [sender: Address, ...others: Address[]];
+  tag?: TagLink;
+}
+
+function readParties(reader: Reader, sender: Address): Parties {
+  const othersAndFlag = reader.uint(1);
+  const others = Array.from({ length: othersAndFlag % HAS_TAG }, () => new Address(reader.take(32)));
+  const parties: Parties['parties'] = [sender, ...others];
+  if (othersAndFlag < HAS_TAG) return { parties };
+
+  const account = parties[reader.uint(1)];
+  checkRule(account, "the tag's party is not listed");
+  return { parties, tag: { account, previous: reader.take(HEAD_BYTES), tag: reader.take(TAG_BYTES) } };
+}
+
+/** Reads the actions and the memo of format 2. */
+function readActions(reader: Reader, { parties, tag }: Parties, signers: number): Body {
   const count = reader.uint(1);
   checkCounts(signers, parties.length, count);
 
@@ -293,7 +322,7 @@ function readActions(reader: Reader, sender: Address, signers: number): Body {
     actions.push(inAction(index, () => readAction(reader, kind, party)));
   }
 
-  const expected = partiesOf(sender, actions);
+  const expected = partiesOf(parties[0], actions, tag);
   const isCanonical = parties.every((party, index) => expected[index]?.equals(party));
   checkRule(isCanonical, 'the parties must be listed once, in the order of their first action');
   return { kind: 'Atomic', actions, memo: readMemo(reader) };

@@ -9,6 +9,7 @@ import { journalTests } from './devnet/journal.mjs';
 import { readingTests } from './devnet/reading.mjs';
 import { recordTests } from './devnet/records.mjs';
 import { recoveryTests, storeTests } from './devnet/stores.mjs';
+import { verifierTests } from './devnet/verifier.mjs';
 import { walletTests } from './devnet/wallet.mjs';
 import { openBank } from './support/accounts.mjs';
 import { startDevnet } from './support/devnet.mjs';
@@ -22,7 +23,7 @@ test('on a devnet', { concurrency: true, timeout: 300_000 }, async (t) => {
   const groups = [
     [readingTests, deliveryTests, journalTests],
     [storeTests, walletTests],
-    [assetTests, cursorTests],
+    [assetTests, cursorTests, verifierTests],
     [recordTests],
     [recoveryTests],
   ];

@@ -26,7 +26,7 @@ function verify({ receipt, links, genesis, validators }) {
 
 test('the file has no section that these tests ignore', () => {
   const sections = Object.keys(vectors).filter((key) => typeof vectors[key] === 'object');
-  const tested = 'addresses atomic failures fees receipts retry signatures transactions transfers'.split(' ');
+  const tested = 'addresses atomic failures fees receipts retry signatures tags transactions transfers'.split(' ');
   assert.deepEqual(sections.sort(), tested);
 });
 
@@ -61,6 +61,19 @@ function toAction(json) {
   const { kind, party, ...fields } = JSON.parse(JSON.stringify(json), revive);
   return { kind, party, ...(kind === 'CreateAsset' ? { definition: fields } : fields) };
 }
+
+each('tags', (vector) => {
+  const tag = sdk.tagLink(vector.account, vector.paymentId, fromHex(vector.previous));
+  assert.deepEqual([toHex(tag.tag), toHex(sdk.headAfter(tag))], [vector.tag, vector.head]);
+
+  const untagged = sdk.decodeTransaction(fromHex(vector.untagged));
+  const { sender: party, recipient, amount } = untagged;
+  const actions = untagged.actions ?? [{ kind: 'Pay', party, asset: 0, recipient, amount }];
+  assert.equal(toHex(sdk.prepareAtomic({ ...untagged, actions, tag }).message), vector.message);
+
+  const decoded = sdk.decodeTransaction(fromHex(vector.transaction));
+  assert.deepEqual([decoded.id, decoded.kind, decoded.tag, untagged.tag], [vector.id, untagged.kind, tag, undefined]);
+});
 
 each('atomic', async (vector) => {
   const fields = { ...vector, actions: vector.actions.map(toAction), memo: fromHex(vector.memo) };

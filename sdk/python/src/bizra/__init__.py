@@ -40,8 +40,10 @@ from .reports import Change, Changes, Gap, ListedHolding, Movement, Statement, U
 from .responses import Account, AccountKeys, Asset, Chain, Holding, Receipt
 from .signer import Signer
 from .status import Blocker, OpenPayment, PaymentStatus
+from .tag import TagLink
 from .transaction import Atomic, Kind, Transaction, Transfer, UnsignedTransaction
 from .validators import ValidatorList
+from .verifier import Verifier
 from .wallet import Sponsor, Wallet
 
 __all__ = [
@@ -97,12 +99,14 @@ __all__ = [
     "Sponsor",
     "Statement",
     "StoreError",
+    "TagLink",
     "Transaction",
     "Transfer",
     "Unit",
     "UnsignedTransaction",
     "ValidatorList",
     "VerifiedReceipt",
+    "Verifier",
     "Wallet",
     "format_amount",
     "parse_amount",

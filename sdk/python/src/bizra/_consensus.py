@@ -1,6 +1,7 @@
 """Decodes the block headers, certificates and epoch links of docs/wire-format.md. Invalid input raises `ValueError`."""
 
 from dataclasses import dataclass
+from itertools import pairwise
 
 from ._encoding import Reader, sha256, u64
 
@@ -40,6 +41,11 @@ class Certificate:
     vote: Vote
     # Pairs of a validator's index and its signature.
     signatures: list[tuple[int, bytes]]
+
+    def finalizes(self, blocks: list[Block]) -> bool:
+        """Returns whether the blocks form a chain, and the vote finalizes the last."""
+        is_chain = all(child.parent == parent.hash for parent, child in pairwise(blocks))
+        return is_chain and self.vote.finalizes(blocks[-1])
 
 
 @dataclass(frozen=True)

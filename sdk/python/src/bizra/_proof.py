@@ -76,31 +76,58 @@ class Proof:
             as_integer(fields["index"], bits=32),
             as_integer(fields["transactions"], bits=32),
             as_integer(fields["outcome"], bits=32),
-            *([as_bytes(sibling, 32) for sibling in as_list(fields[path])] for path in paths),
+            *(as_path(fields[path]) for path in paths),
         )
 
     def receipts_root(self) -> bytes:
         """Returns the root that the paths lead to, or raises `ValueError` if the proof is inconsistent."""
-        if self.outcome > len(FAILURES):
-            raise ValueError(f"outcome {self.outcome} is unknown")
-        blocks_to_checkpoint = -self.height % _CHECKPOINT_BLOCKS
-        if self.height == 0 or self.checkpoint != self.height + blocks_to_checkpoint:
+        if self.height == 0 or self.checkpoint != checkpoint_of(self.height):
             raise ValueError(f"checkpoint {self.checkpoint} does not cover height {self.height}")
 
-        outcome = self.transaction_id + u64(self.height) + self.index.to_bytes(4, "big") + bytes([self.outcome])
-        transactions_root = _climb(self.transaction_id, self.index, self.transactions, self.transaction_path)
-        outcomes_root = _climb(outcome, self.index, self.transactions, self.receipt_path)
+        receipt = receipt_leaf(self.transaction_id, self.height, self.index, self.outcome)
+        transactions_root = climb(_leaf(self.transaction_id), self.index, self.transactions, self.transaction_path)
+        outcomes_root = climb(receipt, self.index, self.transactions, self.receipt_path)
 
-        block = u64(self.height) + transactions_root + outcomes_root
-        return _climb(block, (self.height - 1) % _CHECKPOINT_BLOCKS, _CHECKPOINT_BLOCKS, self.block_path)
+        block = block_leaf(self.height, transactions_root, outcomes_root)
+        return climb_checkpoint(block, self.height, self.block_path)
 
 
-def _climb(leaf: bytes, index: int, size: int, path: list[bytes]) -> bytes:
-    """Returns the root of an RFC 6962 tree with `size` leaves."""
+def failure_of(outcome: int) -> str | None:
+    return FAILURES[outcome - 1] if outcome else None
+
+
+def checkpoint_of(height: int) -> int:
+    return height + -height % _CHECKPOINT_BLOCKS
+
+
+def receipt_leaf(transaction_id: bytes, height: int, index: int, outcome: int) -> bytes:
+    if outcome > len(FAILURES):
+        raise ValueError(f"outcome {outcome} is unknown")
+    return _leaf(transaction_id, u64(height), index.to_bytes(4, "big"), bytes([outcome]))
+
+
+def block_leaf(height: int, transactions_root: bytes, outcomes_root: bytes) -> bytes:
+    return _leaf(u64(height), transactions_root, outcomes_root)
+
+
+def climb_checkpoint(block: bytes, height: int, path: list[bytes]) -> bytes:
+    """Returns the receipts root of the checkpoint that covers a block's leaf."""
+    return climb(block, (height - 1) % _CHECKPOINT_BLOCKS, _CHECKPOINT_BLOCKS, path)
+
+
+def as_path(value: object) -> list[bytes]:
+    return [as_bytes(sibling, 32) for sibling in as_list(value)]
+
+
+def _leaf(*parts: bytes) -> bytes:
+    return sha256(b"\0", *parts)
+
+
+def climb(node: bytes, index: int, size: int, path: list[bytes]) -> bytes:
+    """Returns the root of an RFC 6962 tree with `size` leaves, from the hash of one."""
     if index >= size:
         raise ValueError(f"a tree of {size} leaves has no index {index}")
 
-    node = sha256(b"\0", leaf)
     siblings = path[::-1]
     while size > 1:
         # The last node of a level with an odd size has no sibling, and moves up unchanged.

@@ -5,7 +5,7 @@ import math
 import os
 import re
 import time
-from collections.abc import Callable, Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from datetime import datetime
 from typing import Any, Self
@@ -27,6 +27,9 @@ from .responses import Account, AccountKeys, Asset, Chain, Holding, Receipt
 from .transaction import Atomic, Transaction, UnsignedTransaction
 
 _WAIT_MAX_SECONDS = 5.0
+_GENESIS_MAX_BYTES = 4 << 30
+# The reasons with which a node says that it has no proof yet.
+_NOT_YET = ("NotFound", "FutureHeight")
 
 
 class Client:
@@ -217,6 +220,14 @@ class Client:
                 raise TimeoutError(f"transaction {transaction_id} has no receipt yet") from failure
             time.sleep(pause)
 
+    def transaction(self, transaction_id: str) -> Transaction:
+        """Returns a finalized transaction, on the node's word."""
+        path = _transaction_path(transaction_id)
+        encoded = self._read(path, lambda body: body.get("transaction"), awaited=("NotFound",))
+        if encoded is None:
+            raise RequestError("Pruned", "the node no longer stores the transaction; use one with longer retention")
+        return convert_response(encoded, lambda digits: Transaction.decode(as_bytes(digits)))
+
     def events(
         self,
         *,
@@ -264,12 +275,9 @@ class Client:
         backoff = Backoff(timeout)
 
         def await_read[T](path: str, convert: Callable[[Any], T]) -> T:
-            return self._read(path, convert, backoff, awaited=("NotFound", "FutureHeight"))
+            return self._read(path, convert, backoff, awaited=_NOT_YET)
 
-        transaction = self._read(path, lambda body: body.get("transaction"), awaited=("NotFound",))
-        if transaction is None:
-            raise RequestError("Pruned", "the node no longer stores the transaction; use one with longer retention")
-
+        transaction = self.transaction(transaction_id)
         proof, checkpoint = await_read(f"{path}/proof", lambda body: (body, as_integer(body["checkpoint"])))
         headers, (_, certificate) = await_read(
             f"/v1/checkpoints/{checkpoint}/headers",
@@ -283,12 +291,34 @@ class Client:
         receipt = {
             "version": 1,
             "genesisHash": self.chain().genesis_hash,
-            "transaction": transaction,
+            "transaction": transaction.encoded.hex(),
             "proof": proof,
             "headers": headers,
             "signers": signers,
         }
         return json.dumps(receipt, indent=2) + "\n"
+
+    def outcomes(self, height: int, indices: Sequence[int], *, timeout: float = 60) -> Any:
+        """Waits for the node's proof of receipts in one block, and returns its JSON. `Verifier` checks it."""
+        positions = ",".join(str(check_unsigned("an index", index, 32)) for index in indices)
+        path = f"/v1/blocks/{check_unsigned('height', height)}/outcomes?indices={positions}"
+        return self._read(path, lambda body: body, Backoff(timeout), _NOT_YET)
+
+    def genesis_file(self) -> bytes:
+        """Downloads the exact bytes of the genesis file. Compare their hash with one that you trust."""
+
+        def convert(body: Any) -> tuple[bytes, int]:
+            return as_bytes(body["content"]), as_integer(body["size"])
+
+        file = bytearray()
+        while True:
+            content, size = self._read(f"/v1/genesis?offset={len(file)}", convert)
+            if not content or size > _GENESIS_MAX_BYTES:
+                raise bad_response(f"an invalid genesis of {size} bytes")
+
+            file += content
+            if len(file) >= size:
+                return bytes(file)
 
     def validator_changes(self, epoch: int = 0) -> list[str]:
         """Returns the links at which the validators change, from `epoch` to the current epoch or a chain restart.

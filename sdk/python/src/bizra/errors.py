@@ -49,7 +49,7 @@ class DecodeError(_ReasonedError, ValueError):
 
 
 class InvalidReceipt(_ReasonedError):
-    """An offline receipt does not prove its transaction. `reason` names the first check that failed."""
+    """An offline receipt or a node's proof does not prove its transaction. `reason` names the check that failed."""
 
 
 class RequestError(_ReasonedError):

@@ -2,12 +2,11 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from itertools import pairwise
 
 from . import _ed25519
 from ._consensus import decode_headers
 from ._encoding import as_bytes, as_integer, as_list, as_object, parse_json
-from ._proof import FAILURES, Proof
+from ._proof import Proof, failure_of
 from .errors import InvalidReceipt
 from .transaction import Transaction
 from .validators import ValidatorList
@@ -60,10 +59,8 @@ def verify_receipt(receipt: str | bytes, validators: ValidatorList, links: str |
     if transaction.genesis_hash is not None and not transaction.has_valid_signature():
         raise InvalidReceipt("InvalidSignature", "a signature of the transaction is invalid")
 
-    if any(child.parent != parent.hash for parent, child in pairwise(blocks)):
-        raise InvalidReceipt("InvalidHeaders", "the headers do not form a chain")
-    if not certificate.vote.finalizes(blocks[-1]):
-        raise InvalidReceipt("InvalidHeaders", "the certificate does not finalize the last header")
+    if not certificate.finalizes(blocks):
+        raise InvalidReceipt("InvalidHeaders", "the headers do not form a chain that the certificate finalizes")
 
     validators = validators.advance(links, certificate.vote.epoch)
 
@@ -78,5 +75,4 @@ def verify_receipt(receipt: str | bytes, validators: ValidatorList, links: str |
             f"the signers, from epoch {certificate.vote.epoch}, do not have more than two thirds of the power in the "
             f"list of epoch {validators.epoch}; if the validators have changed, use links or another list",
         )
-    failure = FAILURES[proof.outcome - 1] if proof.outcome else None
-    return VerifiedReceipt(transaction, proof.height, proof.index, failure)
+    return VerifiedReceipt(transaction, proof.height, proof.index, failure_of(proof.outcome))

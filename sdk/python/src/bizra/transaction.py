@@ -14,6 +14,7 @@ from .actions import COIN, Action, Pay
 from .address import Address
 from .errors import DecodeError, SignerError
 from .signer import Signer
+from .tag import HEAD_BYTES, TAG_BYTES, TagLink
 
 _FORMAT_1_MAX_BYTES = 708
 _FORMAT_2_MAX_BYTES = 2000
@@ -23,6 +24,8 @@ _SIGNERS_MAX = 16
 # The sender is one of the parties.
 _PARTIES_MAX = 4
 _ACTIONS_MAX = 16
+# Added to the number of other parties if a tag follows their addresses.
+_HAS_TAG = 128
 _CHAIN_ID = re.compile("[a-z0-9-]{1,32}")
 _HEADER = struct.Struct(">B32s32sQQQ")
 _SIGNING_PREFIXES = {1: b"bizra/v1/transaction\0", 2: b"bizra/v2/transaction\0"}
@@ -123,10 +126,11 @@ class Atomic:
         nonce: int,
         fee: int,
         expiry_height: int,
+        tag: TagLink | None = None,
     ) -> UnsignedTransaction:
         """Encodes the actions in format 2 without contacting a node. All keys in `signers` must then sign."""
         header = _Header(chain_id, Address.parse(sender), nonce, fee, expiry_height)
-        unsigned = encode_atomic(self, set(map(Address.parse, signers)), genesis_hash, header)
+        unsigned = encode_atomic(self, set(map(Address.parse, signers)), genesis_hash, header, tag)
         return UnsignedTransaction.decode(signing_message(unsigned))
 
 
@@ -145,6 +149,7 @@ class _Fields:
     genesis_hash: str | None
     # The keys that sign, in the order of their signatures.
     signers: tuple[Address, ...]
+    tag: TagLink | None
 
 
 @dataclass(frozen=True)
@@ -212,17 +217,19 @@ def encode_transfer(recipient: Address, amount: int, memo: bytes, header: _Heade
     return b"\1" + _write_header(Kind.Transfer, header) + body
 
 
-def encode_atomic(body: Atomic, keys: set[Address], genesis_hash: str, header: _Header) -> bytes:
+def encode_atomic(
+    body: Atomic, keys: set[Address], genesis_hash: str, header: _Header, tag: TagLink | None = None
+) -> bytes:
     """Returns a transaction in format 2 without its signatures. Only decoding checks all of its rules."""
     if not re.fullmatch("[0-9a-fA-F]{64}", genesis_hash):
         raise ValueError("genesis_hash must be 64 hex digits")
 
     kinds = [kind_of(action) for action in body.actions]
-    parties = _parties(header.sender, body.actions)
+    parties = _parties(header.sender, body.actions, tag)
     _check_counts(len(keys), len(parties), len(kinds))
 
     parts = [b"\2", _write_header(len(keys), header), bytes.fromhex(genesis_hash)]
-    parts += [bytes([len(parties) - 1]), *(party.public_key for party in parties[1:]), bytes([len(kinds)])]
+    parts += [_write_parties(parties, tag), bytes([len(kinds)])]
     for kind, action in zip(kinds, body.actions, strict=True):
         parts += [bytes([kind, parties.index(Address.parse(action.party))]), write_body(action)]
     parts += [len(body.memo).to_bytes(2, "big"), body.memo, write_keys(keys)]
@@ -259,9 +266,18 @@ def _write_header(kind_or_signers: int, header: _Header) -> bytes:
     return _HEADER.pack(kind_or_signers, chain_id.encode(), sender.public_key, nonce, fee, expiry_height)
 
 
-def _parties(sender: Address, actions: Iterable[Action]) -> list[Address]:
-    """Returns the sender, and then the other parties in the order of their first action."""
-    return list(dict.fromkeys([sender, *(Address.parse(action.party) for action in actions)]))
+def _parties(sender: Address, actions: Iterable[Action], tag: TagLink | None) -> list[Address]:
+    """Returns the sender, the other parties in the order of their first action, and the tag's account."""
+    acting = [Address.parse(action.party) for action in actions]
+    return list(dict.fromkeys([sender, *acting, tag.account if tag else sender]))
+
+
+def _write_parties(parties: list[Address], tag: TagLink | None) -> bytes:
+    others = [party.public_key for party in parties[1:]]
+    if tag is None:
+        return b"".join([bytes([len(others)]), *others])
+    link = [bytes([parties.index(tag.account)]), tag.previous, tag.tag]
+    return b"".join([bytes([len(others) + _HAS_TAG]), *others, *link])
 
 
 def _check_counts(signers: int, parties: int, actions: int) -> None:
@@ -284,10 +300,12 @@ def _decode(encoded: bytes) -> _Fields:
 
     if version == 2:
         genesis_hash = reader.take(32).hex()
-        kind, body = _read_actions(reader, sender, kind_or_signers)
+        parties, tag = _read_parties(reader, sender)
+        kind, body = _read_actions(reader, parties, tag, kind_or_signers)
         signers = read_keys(reader, kind_or_signers)
     else:
         genesis_hash = None
+        tag = None
         kind = kind_or_signers
         body = _read_body(reader, kind_or_signers)
         signers = (sender,)
@@ -301,7 +319,7 @@ def _decode(encoded: bytes) -> _Fields:
         raise DecodeError("MalformedChainId", "a chain ID must be 1 to 32 characters from a-z, 0-9 and -")
     if expiry_height == 0:
         raise DecodeError("ZeroExpiryHeight", "the expiry height must not be 0")
-    return _Fields(id, Kind(kind), chain_id, sender, nonce, fee, expiry_height, body, genesis_hash, signers)
+    return _Fields(id, Kind(kind), chain_id, sender, nonce, fee, expiry_height, body, genesis_hash, signers, tag)
 
 
 def _with_plain_payment(fields: _Fields) -> _Fields:
@@ -314,9 +332,21 @@ def _with_plain_payment(fields: _Fields) -> _Fields:
     return fields
 
 
-def _read_actions(reader: Reader, sender: Address, signers: int) -> tuple[int, Transfer | Atomic | bytes]:
-    """Reads the parties, the actions and the memo of format 2. Returns the transaction's kind and body."""
-    parties = [sender, *(Address(reader.take(32)) for _ in range(reader.integer(1)))]
+def _read_parties(reader: Reader, sender: Address) -> tuple[list[Address], TagLink | None]:
+    has_tag, others = divmod(reader.integer(1), _HAS_TAG)
+    parties = [sender, *(Address(reader.take(32)) for _ in range(others))]
+    if not has_tag:
+        return parties, None
+
+    party = reader.integer(1)
+    require(party < len(parties), "the tag's party is not listed")
+    return parties, TagLink(parties[party], reader.take(HEAD_BYTES), reader.take(TAG_BYTES))
+
+
+def _read_actions(
+    reader: Reader, parties: list[Address], tag: TagLink | None, signers: int
+) -> tuple[int, Transfer | Atomic | bytes]:
+    """Reads the actions and the memo of format 2. Returns the transaction's kind and body."""
     count = reader.integer(1)
     _check_counts(signers, len(parties), count)
 
@@ -334,7 +364,8 @@ def _read_actions(reader: Reader, sender: Address, signers: int) -> tuple[int, T
         except DecodeError as error:
             raise DecodeError(error.reason, f"action {index}: {error.detail}") from None
 
-    require(parties == _parties(sender, actions), "the parties must be listed once, in the order of their first action")
+    is_canonical = parties == _parties(parties[0], actions, tag)
+    require(is_canonical, "the parties must be listed once, in the order of their first action")
     return Kind.Atomic, Atomic(actions, _read_memo(reader))
 
 

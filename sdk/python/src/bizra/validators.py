@@ -62,6 +62,16 @@ class ValidatorList:
         """Returns whether the keys have more than two thirds of the power."""
         return 3 * sum(self.powers.get(key, 0) for key in set(keys)) > 2 * sum(self.powers.values())
 
+    def has_signed(self, message: bytes, signatures: list[tuple[int, bytes]]) -> bool:
+        """Returns whether the pairs of an index and a signature ascend, are all valid, and form a quorum."""
+        keys = list(self.powers)
+        indices = [index for index, _ in signatures]
+        if indices != sorted(set(indices)) or any(index >= len(keys) for index in indices):
+            return False
+
+        is_quorum = self.is_quorum(keys[index] for index in indices)
+        return is_quorum and all(_ed25519.verify(keys[index], message, signature) for index, signature in signatures)
+
     def advance(self, links: str | Iterable[str], epoch: int = 2**64 - 1) -> ValidatorList:
         """Follows a link archive, given as its text or its lines, up to `epoch` or the end of the archive.
 
@@ -85,23 +95,12 @@ class ValidatorList:
 
     def _follow(self, link: Link) -> ValidatorList:
         vote = link.certificate.vote
-        signatures = link.certificate.signatures
-        keys = list(self.powers)
         if link.block.next_validators != link.members_hash:
             raise ValueError("the block does not commit to these members")
         if not vote.finalizes(link.block):
             raise ValueError("the certificate does not finalize the block")
-
-        indices = [index for index, _ in signatures]
-        if indices != sorted(set(indices)) or any(index >= len(keys) for index in indices):
-            raise ValueError("the signers are not ascending indices of the validator list")
-
-        message = vote.message(self.domain)
-        if not all(_ed25519.verify(keys[index], message, signature) for index, signature in signatures):
-            raise ValueError("a signature is invalid; an earlier link may be missing, or the chain was restarted")
-
-        if not self.is_quorum(keys[index] for index in indices):
-            raise ValueError("the signers do not have more than two thirds of the power")
+        if not self.has_signed(vote.message(self.domain), link.certificate.signatures):
+            raise ValueError("no quorum has signed it; an earlier link may be missing, or the chain was restarted")
         return replace(self, epoch=link.block.epoch + 1, powers=_powers(link.members))
 
 

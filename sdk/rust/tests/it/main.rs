@@ -5,5 +5,6 @@ mod atomic;
 mod fees;
 mod receipts;
 mod retry;
+mod tags;
 mod transactions;
 mod vectors;

@@ -161,7 +161,7 @@ pub(crate) fn transactions() -> Value {
         ("a memo length that is too high", with(131, 3), "Truncated"),
         ("a memo length that is too low", with(131, 1), "TrailingBytes"),
     ];
-    let invalid = invalid.into_iter().chain(atomic::invalid());
+    let invalid = invalid.into_iter().chain(atomic::invalid()).chain(crate::tags::invalid());
     json!({
         "valid": valid.collect::<Vec<_>>(),
         "invalid": invalid.map(|(name, bytes, reason)| json!({"name": name, "transaction": hex::encode(bytes), "reason": reason})).collect::<Vec<_>>(),

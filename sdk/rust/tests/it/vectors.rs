@@ -16,6 +16,7 @@ fn vectors() -> Value {
         "signatures": transactions::signatures(),
         "transfers": transactions::transfers(),
         "atomic": atomic::atomic(),
+        "tags": crate::tags::tags(),
         "transactions": transactions::transactions(),
         "receipts": receipts::receipts(),
         "retry": crate::retry::retry(),

@@ -20,7 +20,6 @@ export interface Proof {
 }
 
 export function readProof(fields: Fields): Proof {
-  const path = (name: string) => fields.array(name).map((sibling) => hexValue(sibling, name, 32));
   const proof = {
     transactionId: fields.hash('transactionId'),
     height: fields.u64('height'),
@@ -28,9 +27,9 @@ export function readProof(fields: Fields): Proof {
     outcome: fields.u32('outcome'),
     transactions: fields.u32('transactions'),
     checkpoint: fields.u64('checkpoint'),
-    transactionPath: path('transactionPath'),
-    receiptPath: path('receiptPath'),
-    blockPath: path('blockPath'),
+    transactionPath: readPath(fields, 'transactionPath'),
+    receiptPath: readPath(fields, 'receiptPath'),
+    blockPath: readPath(fields, 'blockPath'),
   };
   fields.only(...Object.keys(proof));
   return proof;
@@ -39,17 +38,36 @@ export function readProof(fields: Fields): Proof {
 /** Returns the root that the paths lead to, or `undefined` if they do not fit the proof's heights and sizes. */
 export function receiptsRoot(proof: Proof): string | undefined {
   const { height, index, transactions } = proof;
-  const blockIndex = (height - 1n) % CHECKPOINT_BLOCKS;
-  if (height === 0n || proof.checkpoint !== height - 1n - blockIndex + CHECKPOINT_BLOCKS) return undefined;
+  if (height === 0n || proof.checkpoint !== checkpointOf(height)) return undefined;
 
   const id = fromHex(proof.transactionId);
-  const outcome = leaf(id, uint(height, 8), uint(index, 4), uint(proof.outcome, 1));
+  const outcome = receiptLeaf(id, height, index, proof.outcome);
   const transactionsRoot = climb(leaf(id), index, transactions, proof.transactionPath);
   const outcomesRoot = climb(outcome, index, transactions, proof.receiptPath);
   if (!transactionsRoot || !outcomesRoot) return undefined;
 
-  const block = leaf(uint(height, 8), transactionsRoot, outcomesRoot);
-  const root = climb(block, Number(blockIndex), Number(CHECKPOINT_BLOCKS), proof.blockPath);
+  return climbCheckpoint(blockLeaf(height, transactionsRoot, outcomesRoot), height, proof.blockPath);
+}
+
+export function readPath(fields: Fields, name: string): Uint8Array[] {
+  return fields.array(name).map((sibling) => hexValue(sibling, name, 32));
+}
+
+export function checkpointOf(height: bigint): bigint {
+  return ((height + CHECKPOINT_BLOCKS - 1n) / CHECKPOINT_BLOCKS) * CHECKPOINT_BLOCKS;
+}
+
+export function receiptLeaf(id: Uint8Array, height: bigint, index: number, outcome: number): Uint8Array {
+  return leaf(id, uint(height, 8), uint(index, 4), uint(outcome, 1));
+}
+
+export function blockLeaf(height: bigint, transactionsRoot: Uint8Array, outcomesRoot: Uint8Array): Uint8Array {
+  return leaf(uint(height, 8), transactionsRoot, outcomesRoot);
+}
+
+/** Returns the receipts root of the checkpoint that covers a block's leaf. */
+export function climbCheckpoint(block: Uint8Array, height: bigint, path: Uint8Array[]): string | undefined {
+  const root = climb(block, Number((height - 1n) % CHECKPOINT_BLOCKS), Number(CHECKPOINT_BLOCKS), path);
   return root && toHex(root);
 }
 
@@ -57,7 +75,8 @@ function leaf(...parts: Uint8Array[]): Uint8Array {
   return sha256(concat(Uint8Array.of(0), ...parts));
 }
 
-function climb(hash: Uint8Array, index: number, size: number, path: Uint8Array[]): Uint8Array | undefined {
+/** Returns the root of a tree with `size` leaves, or `undefined` if the path does not fit. */
+export function climb(hash: Uint8Array, index: number, size: number, path: Uint8Array[]): Uint8Array | undefined {
   if (index >= size) return undefined;
 
   let used = 0;

@@ -2,9 +2,9 @@
 
 import { sha256 } from '@noble/hashes/sha2.js';
 
-import { concat, Reader, toHex, uint, utf8 } from '../bytes.js';
+import { concat, fromHex, Reader, toHex, uint, utf8 } from '../bytes.js';
 import { FormatError } from '../errors.js';
-import { VALIDATORS_MAX, type Validator } from './validators.js';
+import { VALIDATORS_MAX, type IndexedSignature, type Validator } from './validators.js';
 
 const HEADERS_MAX = 128;
 const FINALIZE = 4;
@@ -28,7 +28,7 @@ interface Vote {
 
 export interface Certificate {
   vote: Vote;
-  signatures: { signer: number; signature: Uint8Array }[];
+  signatures: IndexedSignature[];
 }
 
 export interface Headers {
@@ -73,6 +73,18 @@ export function decodeLink(bytes: Uint8Array): Link {
 /** True if the certificate's vote is a finalize vote for the block. */
 export function finalizes({ vote }: Certificate, block: Block): boolean {
   return vote.kind === FINALIZE && vote.epoch === block.epoch && vote.blockHash === block.hash;
+}
+
+/** True if the blocks form a chain, and the certificate finalizes the last. */
+export function isFinalizedChain({ blocks, certificate }: Headers): boolean {
+  return blocks.every((block, index) => {
+    const next = blocks[index + 1];
+    return next ? next.parentHash === block.hash : finalizes(certificate, block);
+  });
+}
+
+export function voteMessage({ vote }: Certificate, domain: string): Uint8Array {
+  return concat(utf8('bizra/v1/vote\0'), fromHex(domain), vote.bytes);
 }
 
 function open(bytes: Uint8Array): Reader {

@@ -2,7 +2,8 @@
 
 import { sha256 } from '@noble/hashes/sha2.js';
 
-import { toHex } from '../bytes.js';
+import { fromHex, toHex } from '../bytes.js';
+import { verifySignature } from '../ed25519.js';
 import { FormatError } from '../errors.js';
 import { Fields } from '../json.js';
 
@@ -21,6 +22,12 @@ export interface ValidatorList {
   readonly domain: string;
   readonly epoch: bigint;
   readonly validators: readonly Validator[];
+}
+
+export interface IndexedSignature {
+  /** The validator's position in its list. */
+  signer: number;
+  signature: Uint8Array;
 }
 
 /** Derives the list of epoch 0 from the exact bytes of the genesis file. */
@@ -62,6 +69,19 @@ export function isValidSet(validators: readonly Validator[]): boolean {
 export function hasQuorum({ validators }: ValidatorList, signers: readonly string[]): boolean {
   const sum = (members: readonly Validator[]) => members.reduce((total, { power }) => total + power, 0n);
   return 3n * sum(validators.filter(({ publicKey }) => signers.includes(publicKey))) > 2n * sum(validators);
+}
+
+/** True if the signers ascend and form a quorum, and all of their signatures are valid. */
+export function hasSigned(list: ValidatorList, message: Uint8Array, signatures: readonly IndexedSignature[]): boolean {
+  const keys = signatures.flatMap(({ signer }) => list.validators[signer]?.publicKey ?? []);
+  const ascends = signatures.every(({ signer }, place) => signer > (signatures[place - 1]?.signer ?? -1));
+  const isQuorum = ascends && keys.length === signatures.length && hasQuorum(list, keys);
+  return isQuorum && areValid(keys, message, signatures);
+}
+
+/** True if each signature is by the key in the same place. */
+export function areValid(keys: string[], message: Uint8Array, signatures: readonly IndexedSignature[]): boolean {
+  return signatures.every(({ signature }, place) => verifySignature(fromHex(keys[place] ?? ''), message, signature));
 }
 
 export function versionOne(file: Fields): Fields {

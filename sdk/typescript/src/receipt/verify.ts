@@ -1,14 +1,14 @@
 // Verifies an offline receipt. The checks and their order are those of docs/wire-format.md.
 
-import { concat, fromHex, toHex, utf8 } from '../bytes.js';
-import { verifySignature } from '../ed25519.js';
+import { fromHex, toHex } from '../bytes.js';
 import { FormatError, ReceiptError, type ReceiptReason } from '../errors.js';
 import { Fields, hexValue } from '../json.js';
 import { decodeTransaction, hasValidSignature, type Transaction } from '../transaction.js';
 import { FAILURES } from './failures.js';
 import { readProof, receiptsRoot } from './proof.js';
-import { decodeHeaders, decodeLink, finalizes, type Certificate, type Link } from './structures.js';
-import { hasQuorum, isValidSet, versionOne, type ValidatorList } from './validators.js';
+import { decodeHeaders, decodeLink, finalizes, isFinalizedChain, voteMessage } from './structures.js';
+import type { Headers, Link } from './structures.js';
+import { areValid, hasQuorum, hasSigned, isValidSet, versionOne, type ValidatorList } from './validators.js';
 
 /** What a receipt proves. A receipt can also prove a failure, so check `status`. */
 export interface VerifiedReceipt {
@@ -46,15 +46,12 @@ export function verifyReceipt(
   const isSigned = transaction.genesisHash === undefined || hasValidSignature(transaction);
   check(isSigned, 'InvalidSignature', 'a signature of the transaction is invalid');
 
-  const isChained = blocks.every((block, index) => {
-    const next = blocks[index + 1];
-    return next ? next.parentHash === block.hash : finalizes(certificate, block);
-  });
-  check(isChained, 'InvalidHeaders', 'the headers do not form a chain that the certificate finalizes');
+  checkHeaders({ blocks, certificate });
 
   const { epoch } = certificate.vote;
   const list = advanceValidators(trusted, links, epoch);
-  check(isSignedBy(certificate, signers, list), 'InvalidSignature', 'a signature in the certificate is invalid');
+  const isValid = areValid(signers, voteMessage(certificate, list.domain), certificate.signatures);
+  check(isValid, 'InvalidSignature', 'a signature in the certificate is invalid');
   const shortfall = `the signers of epoch ${epoch} are not a quorum of the trusted list of epoch ${list.epoch}`;
   check(hasQuorum(list, signers), 'NoQuorum', shortfall);
 
@@ -106,26 +103,20 @@ function checkLink({ block, certificate, members, membersHash }: Link, list: Val
   expect(block.validatorsHash === membersHash && isValidSet(members), 'has invalid members');
   expect(finalizes(certificate, block), 'has a certificate that does not finalize its block');
 
-  const indices = certificate.signatures.map(({ signer }) => signer);
-  const signers = indices.flatMap((index) => list.validators[index]?.publicKey ?? []);
-  const ascends = indices.every((index, place) => index > (indices[place - 1] ?? -1));
-  expect(ascends && signers.length === indices.length, 'has invalid signer indices');
-
-  const isSigned = hasQuorum(list, signers) && isSignedBy(certificate, signers, list);
+  const isSigned = hasSigned(list, voteMessage(certificate, list.domain), certificate.signatures);
   expect(isSigned, 'is not signed by a quorum; an earlier link may be missing, or the chain was restarted');
 }
 
-function isSignedBy({ vote, signatures }: Certificate, signers: string[], { domain }: ValidatorList): boolean {
-  const message = concat(utf8('bizra/v1/vote\0'), fromHex(domain), vote.bytes);
-  return signatures.every(({ signature }, place) => verifySignature(fromHex(signers[place] ?? ''), message, signature));
+export function checkHeaders(headers: Headers): void {
+  check(isFinalizedChain(headers), 'InvalidHeaders', 'the headers do not form a chain that the certificate finalizes');
 }
 
-function check(condition: boolean, reason: ReceiptReason, detail: string): void {
+export function check(condition: unknown, reason: ReceiptReason, detail: string): asserts condition {
   if (!condition) throw new ReceiptError(reason, detail);
 }
 
 /** Reports a format error as `reason`. */
-function decode<T>(reason: ReceiptReason, parse: () => T): T {
+export function decode<T>(reason: ReceiptReason, parse: () => T): T {
   try {
     return parse();
   } catch (error) {
