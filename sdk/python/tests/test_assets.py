@@ -168,7 +168,7 @@ def test_a_customer_without_the_coin_pays_through_a_sponsor(released, sqlite):
     [customer] = new_signers(1)
     with Wallet(client, bank, store=sqlite) as wallet:
         wallet.pay(customer.address, 50, asset=1, id="a")
-    with Wallet(client, customer) as alone, pytest.raises(NotApplied, match="^UnknownSender.*sponsor"):
+    with Wallet(client, customer) as alone, pytest.raises(bizra.OutcomeUnknown, match="^CannotSend.*sponsor"):
         alone.pay(bank.address, 1, asset=1)
     for sponsor in (bank, bizra.Sponsor(bank.address, [bank])):
         with Wallet(client, customer, store=sqlite, sponsor=sponsor) as sponsored:

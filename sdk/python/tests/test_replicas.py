@@ -55,7 +55,8 @@ def test_forked_workers_without_a_store_pay_nothing(fork, client, recipient, jou
 def test_two_processes_agree_on_every_id_while_funds_run_out(request, devnet, client, key_file, recipient, store):
     (token_file := key_file.with_name("token")).touch()
     command = [sys.executable, Path(__file__).with_name("worker.py"), devnet.url, key_file, store, token_file]
-    amount, pipe = FUNDS // 250 - 1, subprocess.PIPE
+    # The rest covers a fee, but no further payment.
+    amount, pipe = FUNDS // 250 - 2, subprocess.PIPE
     lines = [f"id-{i} {recipient} {amount}\n" for i in range(300)]
     with ExitStack() as stack:
         workers = [stack.enter_context(subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True)) for _ in range(2)]

@@ -2,6 +2,7 @@
 
 import os
 import signal
+import sqlite3
 import traceback
 from contextlib import closing
 from pathlib import Path
@@ -60,6 +61,33 @@ def test_a_refusal_is_final_after_the_account_is_funded(client, faucet, signer, 
     assert client.account(recipient).balance == FUNDS
 
 
+def test_a_sender_that_cannot_send_gives_no_outcome_and_keeps_its_ids(client, faucet, recipient, store):
+    new = bizra.Signer.from_secret_key(os.urandom(32))
+    with Wallet(client, new, store=store) as wallet:
+        with pytest.raises(bizra.OutcomeUnknown, match=f"^CannotSend: the sender {new.address}"):
+            wallet.cancel("order-1")
+
+        # The first payment empties the account, so the second lacks its fee.
+        for id in ("order-1", "order-2"):
+            with pytest.raises(bizra.OutcomeUnknown, match="^CannotSend"):
+                wallet.pay(recipient, 100, id=id)
+            assert wallet.status(id) is None
+
+            faucet.pay(new.address, 101)
+            wallet.pay(recipient, 100, id=id)
+    assert client.account(recipient).balance == 200
+
+
+def test_a_store_leaves_wal_mode_with_its_records(client, signer, recipient, sqlite):
+    receipts = []
+    for statement, mode in (("PRAGMA journal_mode = WAL", "wal"), ("PRAGMA journal_mode", "delete")):
+        with Wallet(client, signer, store=sqlite) as wallet:
+            receipts.append(wallet.pay(recipient, 100, id="order"))
+        with closing(sqlite3.connect(sqlite)) as database:
+            assert database.execute(statement).fetchall() == [(mode,)]
+    assert receipts[0] == receipts[1]
+
+
 def test_open_payments_count_against_the_balance(proxy, signer, recipient, store):
     submitted = proxy.reject(503, "Unavailable")
     with Wallet(bizra.Client(proxy.url), signer, store=store) as wallet:
@@ -86,7 +114,7 @@ def test_a_store_of_another_chain_is_refused(client, signer, recipient, store):
 
 def test_only_the_owner_can_read_a_new_sqlite_store(client, signer, sqlite):
     with Wallet(client, signer, store=sqlite):
-        assert [path.stat().st_mode & 0o777 for path in sqlite.parent.glob(f"{sqlite.name}*")] == [0o600] * 3
+        assert [path.stat().st_mode & 0o777 for path in sqlite.parent.glob(f"{sqlite.name}*")] == [0o600] * 2
 
 
 def test_a_file_that_is_no_database_is_left_unchanged(client, signer, key_file):

@@ -58,5 +58,5 @@ pub use reports::{Boundary, Change, Changes, ListedHolding, Movement, Period, Ro
 pub use signer::{Signer, SignerError, parse_secret_key};
 pub use wallet::{
     Blocker, FileJournal, Journal, JournalEntry, PayError, Payment, PaymentState, PaymentStatus, Request, Store,
-    StoreError, StoredPayment, UnknownNonces, Wallet, WalletBuilder, WalletOptions, keyless_recipient, sponsored,
+    StoreError, StoredPayment, UnknownNonces, Wallet, WalletBuilder, WalletOptions, sponsored,
 };

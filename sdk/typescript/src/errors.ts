@@ -130,9 +130,21 @@ export class OutcomeUnknown extends BizraError {
 /** The `cause` of `OutcomeUnknown` if an exclusive sender's store may have lost payments. */
 export class UnknownNonces extends BizraError {
   override name = 'UnknownNonces';
-  constructor(readonly first: bigint, readonly last: bigint) {
+  constructor(readonly first: bigint, readonly last: bigint, store: string) {
     const accept = `run \`bizra tx accept-nonces --through ${last}\` or call \`acceptNonces(${last}n)\``;
-    super(`${describeUnknownNonces(first, last)} Compare the account's statement with your IDs, then ${accept}`);
+    const remedy = `Compare the account's statement with your IDs, then ${accept} for the store ${store}`;
+    super(`${describeUnknownNonces(first, last)} ${remedy}`);
+  }
+}
+
+/**
+ * The `cause` of `OutcomeUnknown` if the sender does not exist, or cannot pay a fee. The wallet may have been opened
+ * for the wrong account, and the right one may have paid the ID.
+ */
+export class CannotSend extends BizraError {
+  override name = 'CannotSend';
+  constructor(detail: string) {
+    super(`CannotSend: ${detail}`);
   }
 }
 

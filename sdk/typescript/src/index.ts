@@ -9,6 +9,7 @@ export { verifySignature } from './ed25519.js';
 export {
   ApiError,
   BizraError,
+  CannotSend,
   ConnectionError,
   DecodeError,
   FormatError,

@@ -57,7 +57,7 @@ test('on a recorded chain', { timeout: 300_000 }, async (t) => {
     const [asset] = await client.createdAssets(await bank.execute({ actions: [createAsset(bank.address)] }));
     const mint = (recipient) => ({ kind: 'Mint', party: bank.address, asset, recipient, amount: 50n });
     await bank.execute({ actions: [alone.address, to].map(mint) });
-    await assert.rejects(alone.pay({ to, asset, amount: 1n }), { reason: 'UnknownSender', message: /sponsor/ });
+    await assert.rejects(alone.pay({ to, asset, amount: 1n }), { name: 'OutcomeUnknown', message: /sponsor/ });
     await (await Wallet.open({ client, signer: key, sponsor })).pay({ to, asset, amount: 1n });
     assert.equal((await client.holding(asset, to)).balance, 51n);
   });

@@ -72,7 +72,7 @@ impl SenderRecord {
         let missing = (first_missing < view.next_nonce()).then_some(first_missing);
         if let Some(first) = missing.into_iter().chain(conflict.map(|nonce| nonce.0)).min() {
             let last = view.next_nonce().saturating_sub(1).max(first);
-            return Ok(Some(UnknownNonces { first, last, is_exclusive: true }));
+            return Ok(Some(UnknownNonces { store: shared.store.name(), first, last, is_exclusive: true }));
         }
 
         if first_missing.saturating_sub(checked.0) >= CHECKPOINT_NONCES {
@@ -99,7 +99,8 @@ pub(super) async fn check_shared(shared: &Shared, view: &ChainView) -> Result<Op
 
     let first = shared.store.next_nonce(shared.issuer.sender).await?;
     let is_behind = first < view.next_nonce();
-    Ok(is_behind.then(|| UnknownNonces { first, last: view.next_nonce() - 1, is_exclusive: false }))
+    let store = shared.store.name();
+    Ok(is_behind.then(|| UnknownNonces { store, first, last: view.next_nonce() - 1, is_exclusive: false }))
 }
 
 /// Notes that a transaction from outside the store has won the nonce of a record. The record itself hides that.

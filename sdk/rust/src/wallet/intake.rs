@@ -18,15 +18,15 @@ use tokio::sync::mpsc;
 
 use super::chain::ChainView;
 use super::exclusive::{SenderRecord, check_shared};
-use super::issuer::{keys, sign};
+use super::issuer::sign;
 use super::reason::Reason;
 use super::record::{NO_SIGNATURE, Record, Version};
 use super::request::{sponsored, with_party};
+use super::sender::{cannot_send, unknown_sender};
 use super::steps::Fault;
 use super::waiters::{self, Reply};
 use super::{GROUP_MAX, PayError, Request, SIGNING_MAX, Shared};
 use crate::client::{RETRY_PAUSE, RETRY_TIME, Receipt};
-use crate::error::ClientError;
 use crate::signer::{Signer, SignerError};
 
 /// How long the account is used while payments are open, and how long the minimum fee is.
@@ -110,6 +110,8 @@ struct Intake<'a> {
 struct Draft {
     record: Record,
     to_sign: Option<SigningJob>,
+    /// Why the sender cannot send. The record is then not stored.
+    obstacle: Option<String>,
 }
 
 struct SigningJob {
@@ -124,7 +126,7 @@ struct SigningFailure {
 
 impl Draft {
     async fn sign(self) -> Result<Record, SigningFailure> {
-        let Self { mut record, to_sign } = self;
+        let Self { mut record, to_sign, .. } = self;
         let Some(SigningJob { unsigned, signers }) = to_sign else { return Ok(record) };
 
         match sign(&signers, &unsigned, None).await {
@@ -167,15 +169,18 @@ struct Budget {
     view: ChainView,
     nonce: u64,
     balance: u64,
-    is_sender_known: bool,
 }
 
 impl Budget {
     /// Returns why the wallet does not sign this request.
-    fn refusal(&self, request: &Request, price: &Price) -> Option<Refusal> {
+    fn refusal(&self, sender: Address, request: &Request, price: &Price) -> Option<Refusal> {
         let Price { fee, minimum_fee, cost } = *price;
         let balance = self.balance;
 
+        if fee > balance {
+            let finding = format!("has {balance} base units of the coin available, but the fee is {fee}");
+            return Some(Refusal::new(Reason::CannotSend, cannot_send(sender, &finding)));
+        }
         if let Some(recipient) = request.keyless {
             let detail = format!("no key belongs to the recipient {recipient}; check it for typos");
             return Some(Refusal::new(Reason::InvalidRecipient, detail));
@@ -185,13 +190,8 @@ impl Budget {
             return Some(Refusal::new(Reason::Rejected(RejectionReason::FeeTooLow), detail));
         }
         if cost > balance {
-            let remedy = if cost == fee { "fund it, or use a sponsor" } else { "fund it" };
-            let detail = format!("the sender's available balance of {balance} does not cover {cost}; {remedy}");
+            let detail = format!("the sender's available balance of {balance} does not cover {cost}; fund it");
             return Some(Refusal::new(Reason::Rejected(RejectionReason::InsufficientBalance), detail));
-        }
-        if !self.is_sender_known {
-            let detail = "the sender has never held the coin; fund it, or use a sponsor";
-            return Some(Refusal::new(Reason::Rejected(RejectionReason::UnknownSender), detail));
         }
         None
     }
@@ -218,7 +218,11 @@ impl Intake<'_> {
             return Ok(());
         }
 
-        let drafts = self.draft_group().await?;
+        let mut drafts = self.draft_group().await?;
+        for Draft { record, obstacle, .. } in drafts.extract_if(.., |draft| draft.obstacle.is_some()) {
+            self.fail_id(&record.id, obstacle.unwrap_or_default());
+        }
+
         let records = self.sign_group(drafts).await;
         self.store_group(records).await
     }
@@ -262,9 +266,13 @@ impl Intake<'_> {
 
     fn fail_unsigned<'a>(&mut self, failures: impl IntoIterator<Item = &'a SigningFailure>) {
         for SigningFailure { id, error } in failures {
-            for call in self.calls.extract_if(.., |call| call.id == *id) {
-                call.answer(Err(PayError::unknown(id, error)));
-            }
+            self.fail_id(id, error);
+        }
+    }
+
+    fn fail_id(&mut self, id: &str, cause: impl fmt::Display) {
+        for call in self.calls.extract_if(.., |call| call.id == id) {
+            call.answer(Err(PayError::unknown(id, &cause)));
         }
     }
 
@@ -362,9 +370,9 @@ impl Intake<'_> {
                 view,
                 nonce: position.next_nonce.max(view.next_nonce()),
                 balance: view.account.balance.saturating_sub(position.cost),
-                is_sender_known: self.is_sender_known(&view).await?,
             };
-            let drafts: Vec<_> = group.iter().map(|call| self.draft(call, &mut budget)).collect();
+            let unknown = unknown_sender(self.shared, &view).await?;
+            let drafts: Vec<_> = group.iter().map(|call| self.draft(call, unknown.as_deref(), &mut budget)).collect();
 
             // A refusal is final, so it must not rest on what was read before its call.
             let has_refusal = drafts.iter().any(|draft| !draft.record.is_open);
@@ -392,30 +400,24 @@ impl Intake<'_> {
         Ok(())
     }
 
-    /// True if the sender has held the coin, has changed its keys or owns a validator.
-    async fn is_sender_known(&self, view: &ChainView) -> Result<bool, ClientError> {
-        let Shared { issuer, chain, .. } = self.shared;
-        let is_used = view.account.balance > 0 || view.account.nonce > 0;
-        if is_used || keys(&issuer.sender_signers) != [issuer.sender] {
-            return Ok(true);
-        }
-        chain.is_owner().await
-    }
-
-    fn draft(&self, call: &Call, budget: &mut Budget) -> Draft {
+    fn draft(&self, call: &Call, unknown_sender: Option<&str>, budget: &mut Budget) -> Draft {
         let mut record = self.shared.issuer.record(&call.id);
-        let admission = match &call.kind {
-            CallKind::Execute(request) => self.admit(request, &mut record, budget),
-            CallKind::Wait | CallKind::Cancel => {
+        let admission = match (unknown_sender, &call.kind) {
+            (Some(cause), _) => Err(Refusal::new(Reason::CannotSend, cause)),
+            (None, CallKind::Execute(request)) => self.admit(request, &mut record, budget),
+            (None, CallKind::Wait | CallKind::Cancel) => {
                 Err(Refusal::new(Reason::Canceled, "the ID was canceled before any payment had it"))
             }
         };
 
         match admission {
-            Ok(job) => Draft { record, to_sign: Some(job) },
+            Ok(job) => Draft { record, to_sign: Some(job), obstacle: None },
+            Err(Refusal { reason: Reason::CannotSend, detail }) => {
+                Draft { record, to_sign: None, obstacle: Some(detail) }
+            }
             Err(refusal) => {
                 record.refuse(refusal.reason.name(), refusal.detail);
-                Draft { record, to_sign: None }
+                Draft { record, to_sign: None, obstacle: None }
             }
         }
     }
@@ -435,7 +437,7 @@ impl Intake<'_> {
         let reserved_fee = rules.reserved_fee(fee);
         let cost = debit(&action, issuer.sender).saturating_add(reserved_fee);
 
-        if let Some(refusal) = budget.refusal(request, &Price { fee: reserved_fee, minimum_fee, cost }) {
+        if let Some(refusal) = budget.refusal(issuer.sender, request, &Price { fee: reserved_fee, minimum_fee, cost }) {
             // An unsigned version states the request, so that another request with this ID can be told apart.
             let terms = Terms { chain: view.rules.chain, nonce: 0, fee, expiry_height: 1 };
             let unsigned = self.prepare(request, &action, &signers, &view, terms)?;

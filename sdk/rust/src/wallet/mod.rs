@@ -23,6 +23,7 @@ mod reason;
 mod record;
 mod recovery;
 mod request;
+mod sender;
 mod status;
 mod steps;
 mod store;
@@ -37,7 +38,7 @@ use tokio::task::JoinSet;
 
 pub use builder::{WalletBuilder, WalletOptions};
 pub use journal::{FileJournal, Journal, JournalEntry};
-pub use request::{Payment, Request, keyless_recipient, sponsored};
+pub use request::{Payment, Request, sponsored};
 pub use status::{Blocker, PayError, PaymentState, PaymentStatus, StoredPayment, UnknownNonces};
 pub use store::{Store, StoreError};
 

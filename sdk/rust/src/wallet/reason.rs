@@ -9,6 +9,8 @@ pub(super) enum Reason {
     Rejected(RejectionReason),
     /// The caller canceled the ID.
     Canceled,
+    /// The sender does not exist, or cannot pay a fee. This is never an outcome.
+    CannotSend,
     /// No key belongs to the recipient's address.
     InvalidRecipient,
     /// The transaction could not be built or signed.
@@ -25,6 +27,7 @@ impl Reason {
         match self {
             Self::Rejected(reason) => reason.name(),
             Self::Canceled => "Canceled",
+            Self::CannotSend => "CannotSend",
             Self::InvalidRecipient => "InvalidRecipient",
             Self::NotSigned => "NotSigned",
             Self::Pending => "Pending",

@@ -86,6 +86,11 @@ impl Wallet {
         Ok(unknown)
     }
 
+    /// Returns the cause if the chain does not know the sender. The wallet may then be open for the wrong account.
+    pub async fn unknown_sender(&self) -> Result<Option<String>, PayError> {
+        Ok(super::sender::unknown_sender(&self.shared, &self.read_chain().await?).await?)
+    }
+
     /// Accepts that the store does not know the sender's nonces up to `last`, and makes the sender
     /// [exclusive](super::WalletBuilder::exclusive). **An ID that the store has forgotten can then be paid again,** so
     /// first compare the account's statement with your IDs.

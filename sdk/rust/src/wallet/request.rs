@@ -99,7 +99,7 @@ fn with_memo<'a>(action: AnyAction<'_>, memo: &'a [u8]) -> AnyAction<'a> {
 }
 
 /// Returns an address without a key to which an atomic transaction would send funds.
-pub fn keyless_recipient(action: &AnyAction<'_>) -> Option<Address> {
+fn keyless_recipient(action: &AnyAction<'_>) -> Option<Address> {
     let AnyAction::Atomic { actions, .. } = action else { return None };
     let recipients = actions.iter().filter_map(|action| match action.instruction {
         Instruction::Pay { recipient, .. }

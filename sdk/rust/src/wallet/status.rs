@@ -4,6 +4,7 @@ use std::fmt;
 
 use bizra_transaction::{Address, AnyAction, AnyTransaction, TransactionId};
 
+use super::reason::Reason;
 use super::record::Record;
 use super::store::StoreError;
 use crate::client::Receipt;
@@ -46,6 +47,11 @@ impl PayError {
         Self::OutcomeUnknown { id: id.to_owned(), cause: cause.to_string() }
     }
 
+    /// True if this is the `OutcomeUnknown` for a new ID whose sender does not exist, or cannot pay a fee.
+    pub fn cannot_send(&self) -> bool {
+        matches!(self, Self::OutcomeUnknown { cause, .. } if cause.starts_with(Reason::CannotSend.name()))
+    }
+
     /// True if this is the `OutcomeUnknown` with which a wallet refuses a new ID because of [`UnknownNonces`].
     pub fn is_unknown_nonces(&self) -> bool {
         matches!(self, Self::OutcomeUnknown { cause, .. } if cause.starts_with(UnknownNonces::NAME))
@@ -53,9 +59,11 @@ impl PayError {
 }
 
 /// Nonces that the sender has used, of which the store lacks at least the first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct UnknownNonces {
+    /// The store's [name](super::Store::name).
+    pub store: String,
     /// The lowest nonce that the store does not know.
     pub first: u64,
     /// The sender's latest nonce.
@@ -70,14 +78,15 @@ impl UnknownNonces {
 
 impl fmt::Display for UnknownNonces {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { first, last, is_exclusive } = *self;
+        let Self { ref store, first, last, is_exclusive } = *self;
         let finding = if first == last {
             format!("nonce {first}, which the store does not know")
         } else {
             format!("nonces {first} to {last}, and the store does not know all of them")
         };
         let remedy = if is_exclusive {
-            format!("Compare the account's statement with your IDs, then run `bizra tx accept-nonces --through {last}`")
+            let command = format!("bizra tx accept-nonces --through {last}");
+            format!("Compare the account's statement with your IDs, then run `{command}` for the store {store}")
         } else {
             "A forgotten ID is paid again; set `exclusive` to refuse new IDs in this case".to_owned()
         };

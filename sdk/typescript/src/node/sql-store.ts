@@ -30,6 +30,10 @@ class SqlStore implements Store, NonceIndex {
 
   constructor(private readonly database: Database) {}
 
+  get name(): string {
+    return this.database.name;
+  }
+
   async acquire(chain: string, warn?: (message: string) => void): Promise<void> {
     this.#wallets++;
 

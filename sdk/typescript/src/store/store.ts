@@ -58,6 +58,8 @@ export interface SenderRecord {
 
 /** Which nonces of a sender a store knows. Its writes behave like those of `Store`. */
 export interface NonceIndex {
+  /** The path of a SQLite file, or else words such as `in PostgreSQL`. */
+  readonly name: string;
   /** Returns the nonce after the highest stored one. */
   nextNonce(sender: string): Promise<bigint>;
   /** Returns the lowest nonce from `nonce` on that has no record. */

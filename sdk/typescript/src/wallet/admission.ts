@@ -1,7 +1,9 @@
 // Decides which new requests the sender can afford, and from which nonce they are signed.
 
 import { COIN } from '../actions.js';
+import type { Address } from '../address.js';
 import { cached } from '../cache.js';
+import { CannotSend } from '../errors.js';
 import type { Account } from '../responses.js';
 import { hasReason, isTransient } from '../retry.js';
 import { reservedFee, rulesHoldAt } from '../signing-rules.js';
@@ -11,6 +13,7 @@ import { among, type Draft, type Party } from './keyring.js';
 import { costOf, singlePayment } from './order.js';
 import type { Refusal } from './request.js';
 
+export const CANNOT_SEND = 'CannotSend';
 const ACCOUNT_MAX_AGE_MS = 1_000;
 const CHAIN_MAX_AGE_MS = 10_000;
 
@@ -21,6 +24,12 @@ export interface Plan {
 
 export function nextNonce(position: Position, account: Account): bigint {
   return position.nextNonce > account.nextNonce ? position.nextNonce : account.nextNonce;
+}
+
+/** This refusal is never stored. */
+function cannotSend(sender: Address, finding: string): Refusal {
+  const remedy = 'fund it, use a sponsor, or name the account if its key was rotated';
+  return { reason: CANNOT_SEND, detail: `the sender ${String(sender)} ${finding}; ${remedy}` };
 }
 
 export class Admission {
@@ -42,7 +51,7 @@ export class Admission {
     await this.#readAccount();
   }
 
-  /** A refusal is final, so it rests on reads made after `calledAt`. */
+  /** A refusal is final, so it rests on reads made after `calledAt`. Throws `CannotSend` for an unknown sender. */
   async plan(drafts: readonly Draft[], calledAt: number): Promise<Plan> {
     const { node, nonceGuard } = this.context;
     let position = await this.#position();
@@ -59,6 +68,8 @@ export class Admission {
       }
     }
 
+    if (!position.hasOpen) await this.#checkSender();
+
     const idleCheck = new IdleCheck(this.context);
     let refusals = await this.#refusals(drafts, position, idleCheck);
     if (refusals.size > 0) {
@@ -69,6 +80,15 @@ export class Admission {
 
     if (!this.#senderRecord) await nonceGuard?.warnOnce(this.account);
     return { nonce: nextNonce(position, this.account), refusals };
+  }
+
+  async #checkSender(): Promise<void> {
+    const { node, keyring } = this.context;
+    const { address, balance, nonce } = this.account;
+    const isUnused = balance === 0n && nonce === 0n && keyring.sender.usesOriginalKey;
+    if (isUnused && !(await node.ownsValidator(keyring.sender.hex))) {
+      throw new CannotSend(cannotSend(address, 'has never held the coin').detail);
+    }
   }
 
   #position(): Promise<Position> {
@@ -102,17 +122,19 @@ export class Admission {
     for (const draft of drafts) {
       const { order, fee = minimumFee } = draft;
       const cost = costOf(order, address, chain, fee);
+      const reserved = reservedFee(chain, fee);
 
       let refusal: Refusal | undefined;
-      if (cost > remaining) {
+      if (reserved > remaining) {
+        const finding = `has ${remaining} base units of the coin available, but the fee is ${reserved}`;
+        refusal = cannotSend(address, finding);
+      } else if (cost > remaining) {
         const detail = `it needs ${cost} base units of the coin, but ${String(address)} has ${remaining} left`;
-        const needsOnlyFee = cost === reservedFee(chain, fee);
-        const remedy = needsOnlyFee ? 'fund it or add a sponsor, and use a new ID' : 'fund it, and use a new ID';
-        refusal = { reason: 'InsufficientBalance', detail: `${detail}; ${remedy}` };
+        refusal = { reason: 'InsufficientBalance', detail: `${detail}; fund it, and use a new ID` };
       } else if (fee < minimumFee) {
         refusal = { reason: 'FeeTooLow', detail: `its fee of ${fee} is below the chain's minimum of ${minimumFee}` };
       } else if (isIdle) {
-        refusal = await idleCheck.refusal(draft, this.account);
+        refusal = await idleCheck.refusal(draft);
       }
 
       if (refusal) {
@@ -126,23 +148,15 @@ export class Admission {
   }
 }
 
-/** Checks what an open payment could change: the sender's existence, keys and holdings. Each is read once. */
+/** Checks what an open payment could change: the account's keys and holdings. Each is read once. */
 class IdleCheck {
-  readonly #ownsValidator = cached(({ hex }: Party) => this.context.node.ownsValidator(hex));
   readonly #keysOf = cached(({ hex }: Party) => this.context.node.keys(hex));
   readonly #holdingOf = cached((asset: number) => this.context.node.holding(asset, this.context.keyring.account.hex));
 
   constructor(private readonly context: Context) {}
 
-  async refusal({ order, signers }: Draft, senderAccount: Account): Promise<Refusal | undefined> {
-    const { account, sender } = this.context.keyring;
-    const { address, balance, nonce } = senderAccount;
-
-    const isUnused = balance === 0n && nonce === 0n && sender.usesOriginalKey;
-    if (isUnused && !(await this.#ownsValidator(sender))) {
-      return { reason: 'UnknownSender', detail: `${String(address)} has no coin; fund it, or use a sponsor` };
-    }
-
+  async refusal({ order, signers }: Draft): Promise<Refusal | undefined> {
+    const { account } = this.context.keyring;
     const payment = singlePayment(order, account.address);
     if (!payment || (payment.asset === COIN && account.usesOriginalKey)) return undefined;
 

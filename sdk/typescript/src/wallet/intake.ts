@@ -2,12 +2,12 @@
 
 import { abortable, sleep } from '../abort.js';
 import { Address } from '../address.js';
-import { BizraError, messageOf, OutcomeUnknown, PaymentConflict, UnknownNonces } from '../errors.js';
+import { BizraError, CannotSend, messageOf, OutcomeUnknown, PaymentConflict, UnknownNonces } from '../errors.js';
 import { Backoff, mayRecover, readBudget } from '../retry.js';
 import { blankRecord, Conflict, isCanceled, isParked, isSigned, lookUp, PAGE_SIZE, reopened } from '../store/store.js';
 import type { PaymentRecord, SignedRecord } from '../store/store.js';
 import { mapConcurrently } from '../tasks.js';
-import type { Admission, Plan } from './admission.js';
+import { CANNOT_SEND, type Admission, type Plan } from './admission.js';
 import type { Call, Intent } from './calls.js';
 import type { Context } from './context.js';
 import type { Draft } from './keyring.js';
@@ -151,15 +151,21 @@ export class Intake {
       await this.admission.checkNonces();
       await this.#insert(fresh, calledAt);
     } catch (error) {
-      if (!(error instanceof UnknownNonces)) throw error;
+      if (!(error instanceof UnknownNonces || error instanceof CannotSend)) throw error;
       this.context.calls.fail(fresh, error);
     }
   }
 
   async #insert(fresh: Call[], calledAt: number): Promise<void> {
-    const group = fresh.slice(0, this.#limit);
-    const drafts = group.flatMap(({ draft }) => draft ?? []);
-    const plan = drafts.length > 0 ? await this.admission.plan(drafts, calledAt) : undefined;
+    const planned = fresh.slice(0, this.#limit);
+    const plan = await this.admission.plan(planned.flatMap(({ draft }) => draft ?? []), calledAt);
+
+    const group = [];
+    for (const call of planned) {
+      const refusal = call.draft && plan.refusals.get(call.draft);
+      if (refusal?.reason === CANNOT_SEND) this.context.calls.fail([call], new CannotSend(refusal.detail));
+      else group.push(call);
+    }
 
     const records = await this.#makeRecords(group, plan);
     if (records.length === 0 || this.context.closed.aborted) return;
@@ -179,14 +185,14 @@ export class Intake {
   }
 
   /** Returns the record of each call, up to the first call that has ended or cannot be signed. */
-  async #makeRecords(group: readonly Call[], plan: Plan | undefined): Promise<PaymentRecord[]> {
-    let nonce = plan?.nonce ?? 0n;
+  async #makeRecords(group: readonly Call[], plan: Plan): Promise<PaymentRecord[]> {
+    let { nonce } = plan;
     const made = await mapConcurrently(group, async (call) => {
       const { draft } = call;
       if (call.isOver) return undefined;
       if (!draft) return this.#refused(call, refusalOf(call.intent));
 
-      const refusal = plan?.refusals.get(draft);
+      const refusal = plan.refusals.get(draft);
       return refusal ? this.#refused(call, refusal) : this.#signed(call, draft, nonce++);
     });
 

@@ -35,7 +35,8 @@ export class NonceGuard {
     const firstMissing = await this.store.firstUnknown(sender, checked);
     const first = conflict !== undefined && conflict < firstMissing ? conflict : firstMissing;
 
-    if (first < used || conflict !== undefined) throw new UnknownNonces(first, max(used - 1n, first));
+    const isUnknown = first < used || conflict !== undefined;
+    if (isUnknown) throw new UnknownNonces(first, max(used - 1n, first), this.store.name);
     if (first < checked + CHECKPOINT_NONCES) return;
     await this.store.updateSenderRecord(sender, { ...record, checked: first });
   }
@@ -63,7 +64,8 @@ export class NonceGuard {
   /** Explains a parked payment, if a conflict can be the cause. */
   async conflictAt(nonce: bigint): Promise<UnknownNonces | undefined> {
     const { conflict } = (await this.store.senderRecord(this.options.sender)) ?? {};
-    return conflict !== undefined && conflict <= nonce ? new UnknownNonces(conflict, nonce) : undefined;
+    const canBeCause = conflict !== undefined && conflict <= nonce;
+    return canBeCause ? new UnknownNonces(conflict, nonce, this.store.name) : undefined;
   }
 
   async accept(last: bigint, account: Account): Promise<void> {

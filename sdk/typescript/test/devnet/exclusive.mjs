@@ -9,7 +9,12 @@ import { abandon, notApplied } from '../support/accounts.mjs';
 import { outage, proxy } from '../support/server.mjs';
 import { runSql } from '../support/sql.mjs';
 
-const unknownNonces = (first, last) => ({ name: 'OutcomeUnknown', cause: new UnknownNonces(first, last) });
+const unknownNonces = (first, last) => ({ name, cause }) => {
+  assert.ok(cause instanceof UnknownNonces, cause);
+  assert.deepEqual([name, cause.first, cause.last], ['OutcomeUnknown', first, last]);
+  assert.match(cause.message, /for the store (\/.*\.db|in PostgreSQL)$/);
+  return true;
+};
 
 function recordingLogger() {
   const warnings = [];

@@ -2,11 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { stat } from 'node:fs/promises';
+import { DatabaseSync } from 'node:sqlite';
 
 import { FormatError, PaymentConflict } from '@bizra/sdk';
 import { FileJournal, openStore } from '@bizra/sdk/node';
 
-import { abandon, notApplied, until } from '../support/accounts.mjs';
+import { abandon, newSigner, notApplied, until } from '../support/accounts.mjs';
 import { run } from '../support/programs.mjs';
 import { outage } from '../support/server.mjs';
 import { cancelAllTests } from './cancel-all.mjs';
@@ -39,12 +40,43 @@ export function sqlRecoveryTests(network, locate) {
   return { ...cancelAllTests(network, storage), ...exclusiveTests(network, locate) };
 }
 
-function fileTests({ url, newAccount }) {
+function fileTests({ url, bank, newAccount }) {
   return {
+    async 'a sender that cannot send gives no outcome, and keeps its IDs'() {
+      const { open, file, to, received } = await newAccount();
+      const wallet = await open(url, { signer: newSigner(), store: openStore(file('db')) });
+      const cannotSend = { name: 'OutcomeUnknown', message: new RegExp(`CannotSend: the sender ${wallet.address}`) };
+      await assert.rejects(wallet.cancel('order-1'), cannotSend);
+
+      // The first payment empties the account, so the second lacks its fee.
+      for (const id of ['order-1', 'order-2']) {
+        await assert.rejects(wallet.pay({ id, to, amount: 100n }), cannotSend);
+        assert.equal(await wallet.status(id), undefined);
+
+        await bank.pay({ to: wallet.address, amount: 101n });
+        await wallet.pay({ id, to, amount: 100n });
+      }
+      assert.equal(await received(), 200n);
+      await wallet.close();
+    },
+
+    async 'a store leaves WAL mode with its records'() {
+      const { open, file, to, received } = await newAccount();
+      for (const [statement, mode] of [['PRAGMA journal_mode = WAL', 'wal'], ['PRAGMA journal_mode', 'delete']]) {
+        const wallet = await open(url, { store: openStore(file('db')), journal: undefined });
+        await wallet.pay({ id: 'order', to, amount: 100n });
+        await wallet.close();
+
+        using database = new DatabaseSync(file('db'));
+        assert.equal(database.prepare(statement).get().journal_mode, mode);
+      }
+      assert.equal(await received(), 100n);
+    },
+
     async 'only the owner can read a new store'() {
       const { open, file } = await newAccount();
       const wallet = await open(url, { store: openStore(file('db')) });
-      for (const name of ['db', 'db-wal', 'db-shm']) assert.equal((await stat(file(name))).mode & 0o777, 0o600);
+      for (const name of ['db', 'db-journal']) assert.equal((await stat(file(name))).mode & 0o777, 0o600);
       await wallet.close();
     },
   };
@@ -135,7 +167,8 @@ export function sqlTests(network, locate) {
     ...durableTests(network, storage),
 
     async 'two processes that get the same IDs pay each once, and agree on the refusals'(t) {
-      const { file, to, received } = await newAccount(3n * 151n);
+      // The rest covers a fee, but no further payment.
+      const { file, to, received } = await newAccount(3n * 151n + 1n);
       const workers = [1, 2].map(() => run(t, 'worker.mjs', url, file('key'), locate(file), '/dev/null'));
       for (const { child } of workers) child.stdin.write(`ready ${to} 2\n`);
       await until(t, () => workers.every(({ lines }) => lines.length > 0));

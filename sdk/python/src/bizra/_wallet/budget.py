@@ -2,6 +2,7 @@
 
 from functools import cache
 
+from .._signing_rules import reserved_fee
 from ..actions import COIN
 from ..responses import Account, Chain
 from ..transaction import Atomic
@@ -10,6 +11,9 @@ from .keyring import Signers
 from .node import authorizes
 from .record import Outcome, single_payment
 from .store import Position
+
+# This is never an outcome. The wallet may have been opened for the wrong account, and the right one may have paid.
+CANNOT_SEND = "CannotSend"
 
 
 class Budget:
@@ -37,22 +41,29 @@ class Budget:
 
     def refusal(self, request: Atomic, signers: Signers, fee: int, cost: int) -> Outcome | None:
         sender = self._context.keyring.sender
+        if unknown := self.unknown_sender():
+            return unknown
+        if (reserved := reserved_fee(self.chain, fee)) > self._balance:
+            return self._cannot_send(f"has {self._balance} base units of the coin available, but the fee is {reserved}")
         if cost > self._balance:
             detail = f"{sender} has {self._balance} base units of the coin after its open payments, and needs {cost}"
             return _refuse("InsufficientBalance", detail)
         if fee < self.chain.minimum_fee:
             return _refuse("FeeTooLow", f"the fee is {fee}, and the chain's minimum is {self.chain.minimum_fee}")
-        if self._is_sender_unknown():
-            return _refuse("UnknownSender", f"{sender} has never held the coin; fund it, or give the wallet a sponsor")
 
         # An open payment could change the keys and the holdings.
         return self._check_payment(request, signers) if self.is_idle else None
 
-    def _is_sender_unknown(self) -> bool:
+    def unknown_sender(self) -> Outcome | None:
         keyring = self._context.keyring
         is_unused = self._account.balance == 0 and self._account.nonce == 0
         has_initial_key = [signer.address for signer in keyring.sender_signers] == [keyring.sender]
-        return is_unused and has_initial_key and not self._has_validator_or_stake(self._context.sender)
+        is_unknown = is_unused and has_initial_key and not self._has_validator_or_stake(self._context.sender)
+        return self._cannot_send("has never held the coin") if is_unknown else None
+
+    def _cannot_send(self, finding: str) -> Outcome:
+        remedy = "fund it, use a sponsor, or name the account if its key was rotated"
+        return Outcome(CANNOT_SEND, f"the sender {self._context.keyring.sender} {finding}; {remedy}")
 
     def _check_payment(self, request: Atomic, signers: Signers) -> Outcome | None:
         payer = self._context.keyring.account

@@ -11,7 +11,7 @@ from .._signing_rules import default_fee, reserved_fee, rules_hold_at
 from ..address import Address
 from ..errors import DecodeError, PaymentConflict, RequestError, SignerError, StoreError
 from ..responses import Account, Chain
-from .budget import Budget
+from .budget import CANNOT_SEND, Budget
 from .calls import Call
 from .context import Context, describe, is_transient
 from .keyring import Draft
@@ -117,19 +117,24 @@ class Intake:
             if self._sender_record:
                 self._read(context.node.recent_chain())
 
-            self._cancel_unused([call.id for call in new if call.cancels])
+            if cancellations := [call for call in new if call.cancels]:
+                self._cancel_unused(cancellations)
             if requests := [call for call in new if not call.cancels]:
                 self._insert(requests[: self._signing_limit])
         except UnknownNonces as error:
             for call in new:
                 call.end_unknown("UnknownNonces", str(error))
 
-    def _cancel_unused(self, ids: Sequence[str]) -> None:
+    def _cancel_unused(self, calls: Sequence[Call]) -> None:
         """Stores an outcome for these IDs, so that they can never be paid."""
         context = self._context
-        if ids:
-            outcome = Outcome(CANCELED, "nothing was signed: the ID was canceled before its use")
-            context.store.insert([Record(id, context.account, context.sender, outcome=outcome) for id in ids])
+        if unknown := self._budget(max(call.since for call in calls)).unknown_sender():
+            for call in calls:
+                call.end_unknown(CANNOT_SEND, unknown.detail)
+            return
+
+        outcome = Outcome(CANCELED, "nothing was signed: the ID was canceled before its use")
+        context.store.insert([Record(call.id, context.account, context.sender, outcome=outcome) for call in calls])
 
     def _answer_known_call(self, call: Call, record: Record) -> Record | None:
         """Ends a call for a known ID, or returns the record that it needs in the store."""
@@ -162,15 +167,21 @@ class Intake:
 
     def _insert(self, calls: Sequence[Call]) -> None:
         context = self._context
-        plans = self._plan_with_current_data(calls)
+        plans = []
+        for plan in self._plan_with_current_data(calls):
+            if plan.refusal and plan.refusal.reason == CANNOT_SEND:
+                plan.call.end_unknown(CANNOT_SEND, plan.refusal.detail)
+            else:
+                plans.append(plan)
+
         if context.nonce_guard and self._state and not self._sender_record:
             context.nonce_guard.warn_once(self._state.account)
         pairs = self._sign(plans)
 
         # The lower limit remains after a conflict, so that a large group cannot starve.
         limit_before = self._signing_limit
-        self._signing_limit = max(1, len(pairs) // 2)
         if pairs:
+            self._signing_limit = max(1, len(pairs) // 2)
             context.store.insert([record for _, record in pairs])
             reached = limit_before if len(pairs) == len(plans) else len(pairs)
             self._signing_limit = min(GROUP_MAX, 2 * reached)

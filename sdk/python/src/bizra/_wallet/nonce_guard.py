@@ -18,8 +18,9 @@ _CHECKPOINT_NONCES = 1000
 class UnknownNonces(BizraError):
     """An exclusive sender's store may have lost payments, so a new ID may already be paid."""
 
-    def __init__(self, first: int, last: int) -> None:
+    def __init__(self, first: int, last: int, store: str) -> None:
         remedy = f"then run `bizra tx accept-nonces --through {last}` or call `accept_nonces({last})`"
+        remedy += f" for the store {store}"
         super().__init__(f"{_describe(first, last)} Compare the account's statement with your IDs, {remedy}")
 
 
@@ -47,7 +48,7 @@ class NonceGuard:
             first = min(first, record.conflict)
 
         if first < used or record.conflict is not None:
-            raise UnknownNonces(first, max(used - 1, first))
+            raise UnknownNonces(first, max(used - 1, first), self._store.name)
         if first >= record.checked + _CHECKPOINT_NONCES:
             self._store.update_sender_record(self._sender, record._replace(checked=first))
 
@@ -76,7 +77,7 @@ class NonceGuard:
         record = self._store.sender_record(self._sender)
         if record is None or record.conflict is None or record.conflict > nonce:
             return None
-        return UnknownNonces(record.conflict, nonce)
+        return UnknownNonces(record.conflict, nonce, self._store.name)
 
     def accept(self, last: int, account: Account) -> None:
         if last >= _used_nonces(account):

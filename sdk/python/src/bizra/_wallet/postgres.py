@@ -17,7 +17,7 @@ _TLS_URL = "postgres://USER:PASSWORD@HOST/DATABASE?sslmode=verify-full&sslrootce
 
 class PostgresStore(SqlStore):
     def __init__(self, url: str) -> None:
-        super().__init__("postgres")
+        super().__init__("postgres", "in PostgreSQL")
         try:
             settings = conninfo_to_dict(url)
         except psycopg.Error, ValueError:

@@ -31,7 +31,8 @@ def check_id(id: str) -> None:
 class SqlStore(ABC):
     """Uses one connection, which it replaces after an error. A subclass adapts a driver."""
 
-    def __init__(self, dialect: str) -> None:
+    def __init__(self, dialect: str, name: str) -> None:
+        self.name = name
         script = (files("bizra._wallet") / "sql" / f"{dialect}.sql").read_text(encoding="utf-8")
         parts = re.split(r"^-- name: (\w+)\n", script, flags=re.MULTILINE)
         self._statements: dict[str, str] = dict(zip(parts[1::2], parts[2::2], strict=True))

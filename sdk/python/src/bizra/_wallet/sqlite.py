@@ -7,7 +7,6 @@ import threading
 import weakref
 from contextlib import ExitStack, suppress
 
-from .._retry import with_retries
 from ..errors import StoreError
 from .sql_store import Rows, SqlStore
 from .store import Conflict, StoreUnavailable
@@ -27,7 +26,7 @@ class SqliteStore(SqlStore):
         if sqlite3.sqlite_version_info < (3, 33):
             raise StoreError(f"a store needs SQLite 3.33 or later, and this Python has {sqlite3.sqlite_version}")
 
-        super().__init__("sqlite")
+        super().__init__("sqlite", os.path.abspath(path))
         self._path = path
         self._pid = os.getpid()
 
@@ -44,9 +43,7 @@ class SqliteStore(SqlStore):
             with ExitStack() as on_error:
                 self._connection = sqlite3.connect(self._path, isolation_level=None, check_same_thread=False)
                 on_error.callback(self._connection.close)
-                # The busy timeout does not apply when two processes switch a new file to WAL mode.
-                script = self._statements["connect"]
-                with_retries(lambda: self._connection.executescript(script), lambda error: "locked" in str(error))
+                self._connection.executescript(self._statements["connect"])
                 on_error.pop_all()
         except sqlite3.Error as error:
             raise StoreUnavailable(f"cannot open the SQLite store {self._path}: {error}") from error

@@ -61,6 +61,11 @@ impl Store {
         Ok(Self(Backend::Sql(Arc::new(Sql::open(location.as_ref()).await?))))
     }
 
+    /// The path of a SQLite file, or else words such as `in PostgreSQL`. A URL could reveal a password.
+    pub fn name(&self) -> String {
+        self.database().map_or_else(|_| "in memory".to_owned(), Sql::name)
+    }
+
     /// Returns what the store knows about an account's ID. This needs neither a key nor a node.
     pub async fn status(&self, account: Address, id: &str) -> Result<Option<PaymentStatus>, StoreError> {
         self.check_id(id)?;

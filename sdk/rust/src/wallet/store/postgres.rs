@@ -86,6 +86,10 @@ fn texts(row: &Row) -> Result<Vec<String>, Error> {
 }
 
 impl Driver for Postgres {
+    fn name(&self) -> String {
+        "in PostgreSQL".to_owned()
+    }
+
     fn query(&self, name: &'static str, parameters: Vec<String>) -> BoxFuture<'_, Result<Option<Rows>, StoreError>> {
         self.run(move |client| query(client, name, parameters).boxed()).boxed()
     }

@@ -22,6 +22,8 @@ pub(super) trait Driver: Send + Sync {
     fn query(&self, name: &'static str, parameters: Vec<String>) -> BoxFuture<'_, Result<Option<Rows>, StoreError>>;
 
     fn create_tables(&self) -> BoxFuture<'_, Result<(), StoreError>>;
+
+    fn name(&self) -> String;
 }
 
 /// Finds a statement in a file of `sdk/sql`.
@@ -98,6 +100,10 @@ impl Sql {
             );
         }
         Ok(sql)
+    }
+
+    pub(super) fn name(&self) -> String {
+        self.0.name()
     }
 
     /// Looks for stores. Fails if the database can lose commits.

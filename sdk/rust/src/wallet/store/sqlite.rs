@@ -2,14 +2,12 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
 
 use futures::future::{BoxFuture, FutureExt as _};
 use rusqlite::{Connection, ErrorCode, Row};
 
 use super::sql::{Driver, Rows, statement};
 use super::{StoreError, blocking};
-use crate::client::{RETRY_PAUSE, RETRY_TIME};
 use crate::wallet::private_file;
 
 const STATEMENTS: &str = include_str!("../../../../sql/sqlite.sql");
@@ -63,15 +61,7 @@ fn create_private(path: &Path) {
 fn connect(path: &Path) -> rusqlite::Result<Connection> {
     create_private(path);
     let connection = Connection::open(path)?;
-    let start = Instant::now();
-
-    // The change of a new file's journal mode does not wait for other processes.
-    while let Err(error) = connection.execute_batch(statement(STATEMENTS, "connect")) {
-        if error.sqlite_error_code() != Some(ErrorCode::DatabaseBusy) || start.elapsed() > RETRY_TIME {
-            return Err(error);
-        }
-        std::thread::sleep(RETRY_PAUSE);
-    }
+    connection.execute_batch(statement(STATEMENTS, "connect"))?;
     Ok(connection)
 }
 
@@ -93,6 +83,10 @@ fn texts(row: &Row<'_>, columns: usize) -> rusqlite::Result<Vec<String>> {
 }
 
 impl Driver for Sqlite {
+    fn name(&self) -> String {
+        self.path.display().to_string()
+    }
+
     fn query(&self, name: &'static str, parameters: Vec<String>) -> BoxFuture<'_, Result<Option<Rows>, StoreError>> {
         self.run(move |connection| query(connection, name, parameters)).boxed()
     }

@@ -1,8 +1,9 @@
 -- The statements of a wallet's SQLite store. Parameters and results are text. Each statement is its own transaction.
+-- It uses a rollback journal, because in WAL mode, SQLite before 3.51.3 can lose commits if processes share the file.
 
 -- name: connect
 PRAGMA busy_timeout = 10000;
-PRAGMA journal_mode = WAL;
+PRAGMA journal_mode = TRUNCATE;
 PRAGMA synchronous = FULL;
 PRAGMA fullfsync = ON;
 
