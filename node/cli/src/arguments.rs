@@ -33,6 +33,17 @@ pub(crate) struct Entered {
     pub(crate) is_checksummed: bool,
 }
 
+impl Entered {
+    /// Returns the addresses in an action's JSON.
+    pub(crate) fn all_in(value: &serde_json::Value) -> Vec<Self> {
+        match value {
+            serde_json::Value::Object(fields) => fields.values().flat_map(Self::all_in).collect(),
+            serde_json::Value::String(text) => text.parse().into_iter().collect(),
+            _ => Vec::new(),
+        }
+    }
+}
+
 impl FromStr for Entered {
     type Err = AddressError;
 

@@ -23,3 +23,6 @@ pub use paths::{named, program, repository};
 pub use ports::{free_port, hundred_ports};
 pub use process::{KillOnDrop, Process, print_log_on_failure, suspend, thread_states};
 pub use progress::{HANG_TIMEOUT, Progress, wait, wait_for_count};
+
+/// `Address([9; 32])`. The commands refuse a recipient without a key, and an unused one without a checksum.
+pub const RECIPIENT: &str = "bizra1pyysjzgfpyysjzgfpyysjzgfpyysjzgfpyysjzgfpyysjzgfpyyswfrpqf";

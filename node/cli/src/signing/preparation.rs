@@ -35,6 +35,7 @@ impl Preparation<'_> {
         let sponsor = self.terms.sponsor.as_deref().map(sponsor_of).transpose()?.map(|(address, _)| address);
         let sender = sponsor.unwrap_or(self.account);
         let action = sponsored(self.content.action, self.account, sender).map_err(CliError::failed)?;
+        review::refuse_mistakes(Some(client), &action, &self.content.entered).await?;
         let signers = choose_signers(client, sender, sponsor, &action, self.signers).await?;
 
         let is_plain = signers == [sender] && !matches!(action, AnyAction::Atomic { .. });
@@ -48,6 +49,6 @@ impl Preparation<'_> {
         let note =
             "the sender's next transaction takes this nonce, even another prepared file; see --sponsor and --nonce";
         let note = self.terms.nonce.is_none().then_some(note);
-        review::show_prepared(&transaction, &self.content.entered, note, Some(client), output).await
+        review::show_prepared(&transaction, note, Some(client), output).await
     }
 }

@@ -78,7 +78,7 @@ pub struct SubmissionArgs {
 impl SubmissionArgs {
     /// Signs and submits a transaction, and prints the result.
     pub(crate) async fn submit(self, action: &AnyAction<'_>) -> Result<(), CliError> {
-        self.submit_with(&|_| Content::new(action.clone(), Vec::new())).await
+        self.submit_with(&|_| Ok(Content { action: action.clone(), entered: Vec::new() })).await
     }
 
     /// Submits one action, which `instruction` builds for the sender.
@@ -90,7 +90,7 @@ impl SubmissionArgs {
     ) -> Result<(), CliError> {
         let action =
             |sender| AnyAction::Atomic { actions: vec![instruction(sender).by(sender)], memo: memo.as_bytes() };
-        self.submit_with(&|sender| Content::new(action(sender), entered.to_vec())).await
+        self.submit_with(&|sender| Ok(Content { action: action(sender), entered: entered.to_vec() })).await
     }
 
     /// Reviews and submits the content that `build` returns for the acting account.
@@ -191,6 +191,9 @@ impl SubmissionArgs {
         wallet.close().await;
 
         let error = match result {
+            Err(ref error @ PayError::OutcomeUnknown { ref cause, .. }) if error.cannot_send() => {
+                return Err(CliError::Failed(format!("nothing was signed: {cause}")));
+            }
             Err(error @ (PayError::NotApplied { .. } | PayError::OutcomeUnknown { .. })) => error,
             result => return result.map_err(CliError::failed),
         };
@@ -324,7 +327,7 @@ mod tests {
         let (node, key) = node_and_key(folder.path()).await;
         let copy = folder.path().join("copy.key");
         std::fs::copy(&key, &copy).unwrap();
-        let recipient = "07".repeat(32);
+        let recipient = bizra_test_support::RECIPIENT;
         let payment = |key: &PathBuf| format!("tx send --to {recipient} --amount 1 --key {}", key.display());
         let payments: Vec<String> = (0..20).map(|index| payment(if index % 4 == 0 { &copy } else { &key })).collect();
         // The copy has its own lock, so the loser of a nonce needs a second node's confirmation.
@@ -332,7 +335,7 @@ mod tests {
         let sent = join_all(payments.iter().map(|line| run_at(&nodes, line))).await;
         sent.into_iter().collect::<Result<Vec<()>, _>>().unwrap();
         let client = Client::connect(&node.grpc).await.unwrap();
-        assert_eq!(client.account(Address([7; 32])).await.unwrap().balance, 20);
+        assert_eq!(client.account(Address([9; 32])).await.unwrap().balance, 20);
     }
 
     #[tokio::test(flavor = "multi_thread")]
@@ -342,7 +345,7 @@ mod tests {
         let key = owner_key::read(&file).unwrap();
         let transfer = |nonce, amount| {
             let chain = ChainId::new(bizra_node::api::testing::CHAIN).unwrap();
-            let recipient = Address([7; 32]);
+            let recipient = Address([9; 32]);
             Transfer { chain, nonce, fee: 0, expiry_height: 100, recipient, amount, memo: b"" }.sign(&key).unwrap()
         };
         let transactions = vec![transfer(0, 1), transfer(1, 100)];
@@ -352,9 +355,10 @@ mod tests {
         let error = run(&node, &format!("tx get --wait {second}")).await.unwrap_err().to_string();
         assert_eq!(error, "the transaction failed: InsufficientBalance");
 
-        let again = format!("tx send --to {} --amount 3 --nonce 0 --key {}", "07".repeat(32), file.display());
+        let again =
+            format!("tx send --to {} --amount 3 --nonce 0 --key {}", bizra_test_support::RECIPIENT, file.display());
         let error = run(&node, &again).await.unwrap_err().to_string();
         assert!(error.starts_with("NonceTooLow"), "{error}");
-        assert_eq!(client.account(Address([7; 32])).await.unwrap().balance, 1);
+        assert_eq!(client.account(Address([9; 32])).await.unwrap().balance, 1);
     }
 }

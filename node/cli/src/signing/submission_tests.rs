@@ -82,10 +82,13 @@ async fn a_lying_node_cannot_make_a_command_pay_twice() {
         let nodes = format!("{}{others}", incoming.local_addr().unwrap());
         let liar = LedgerServer::new(Liar { node: client.clone(), rejection, lies_left: AtomicU32::new(3) });
         let server = tokio::spawn(tonic::transport::Server::builder().add_service(liar).serve_with_incoming(incoming));
-        let result =
-            run_at(&nodes, &format!("tx send --to {} --amount 1 --key {}", "07".repeat(32), key.display())).await;
+        let result = run_at(
+            &nodes,
+            &format!("tx send --to {} --amount 1 --key {}", bizra_test_support::RECIPIENT, key.display()),
+        )
+        .await;
         server.abort();
-        assert_eq!(client.account(Address([7; 32])).await.unwrap().balance, paid, "{rejection}");
+        assert_eq!(client.account(Address([9; 32])).await.unwrap().balance, paid, "{rejection}");
         assert_eq!(result.is_ok(), succeeds, "{rejection}: {result:?}");
     }
 }

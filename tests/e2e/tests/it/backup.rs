@@ -14,6 +14,7 @@ use bizra_operator::{
     api::{BackupStatus, BizraNode, Network, NodePool},
     resources::labels,
 };
+use bizra_test_support::RECIPIENT;
 use bizra_test_support::s3::{BUCKET, S3};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use kube::{
@@ -160,7 +161,7 @@ impl Chain {
     }
 
     async fn pay(&mut self) -> Result<()> {
-        let (target, to) = (self.scenario.service_url(NETWORK, "grpc").await?, "07".repeat(32));
+        let (target, to) = (self.scenario.service_url(NETWORK, "grpc").await?, RECIPIENT);
         self.terminal
             .shell
             .run(&format!("bizra-node tx send --node {target} --key account.key --to {to} --amount 1 --wait"));

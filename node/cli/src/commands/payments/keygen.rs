@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::Serialize;
 
-use crate::output::prompt::is_interactive;
-use crate::output::{OutputArgs, progress, terminal};
+use crate::output::OutputArgs;
 use crate::signing::owner_key;
 use crate::termination::CliError;
 
@@ -33,11 +32,6 @@ impl KeygenCommand {
     pub fn run(self) -> Result<(), CliError> {
         let address = owner_key::address(&owner_key::create(&self.out)?);
         let made = Created { address: address.to_string(), bech32m: address.to_bech32m(), file: self.out };
-        self.output.print(&made, |made| terminal::address(&made.address))?;
-        // Scripts expect the hex form on standard output.
-        if is_interactive() && !self.output.is_for_person() {
-            progress(format_args!("Share the address in this form, whose checksum detects typos:\n{}", made.bech32m));
-        }
-        Ok(())
+        self.output.print(&made, |made| made.bech32m.clone())
     }
 }

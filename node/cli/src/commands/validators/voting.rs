@@ -79,7 +79,8 @@ impl ApproveArgs {
             ));
         }
 
-        let content = |_| Content::new(AnyAction::Ballot(ballot), self.owner.parse().into_iter().collect());
+        let content =
+            |_| Ok(Content { action: AnyAction::Ballot(ballot), entered: self.owner.parse().into_iter().collect() });
         self.submission.submit_with(&content).await
     }
 }

@@ -16,7 +16,8 @@ use utoipa::IntoParams;
 use super::key::{self, PathKey};
 use super::limits::Limits;
 use super::request::{Parties, PaymentRequest, ValidRequest};
-use super::response::{OpenPayments, Payment, unknown_nonces, wallet_problem};
+use super::response::{OpenPayments, Payment, cannot_send, unknown_nonces, wallet_problem};
+use crate::signing::review;
 
 /// Enough for the most actions and the longest memo, with indentation.
 pub(super) const BODY_MAX_BYTES: usize = 16 * 1024;
@@ -41,6 +42,15 @@ impl Payments {
     async fn find(&self, key: &str) -> Result<Option<StoredPayment>, Problem> {
         let found = self.store.payments(self.parties.account, &[key.to_owned()]).await;
         Ok(found.map_err(|error| wallet_problem(error.into()))?.remove(key))
+    }
+
+    /// Checks what may become a new payment.
+    async fn admit(&self, request: &ValidRequest) -> Result<(), Problem> {
+        let allowed = self.limits.check(self.parties.account, &request.actions);
+        allowed.map_err(|cause| Problem::new(StatusCode::FORBIDDEN, "NotAllowed", cause))?;
+
+        let mistake = review::mistake(Some(self.wallet.client()), &request.action(), &request.entered).await;
+        mistake.map_err(|error| wallet_problem(error.into()))?.map_or(Ok(()), |cause| Err(Problem::bad_request(cause)))
     }
 
     /// The stored state. For an open payment, the wallet adds what holds it up.
@@ -71,6 +81,11 @@ impl Payments {
         if let Some(unknown) = self.wallet.unknown_nonces().await.map_err(wallet_problem)? {
             return Err(unknown_nonces(&unknown.to_string()));
         }
+        // Neither can a service that was started for the wrong account.
+        if let Some(cause) = self.wallet.unknown_sender().await.map_err(wallet_problem)? {
+            return Err(cannot_send(&cause));
+        }
+
         let detail = "no payment has this key yet; cancel the key to be sure that a delayed request cannot pay it";
         Err(Problem::new(StatusCode::NOT_FOUND, "NotFound", detail))
     }
@@ -126,11 +141,10 @@ pub(super) async fn pay(
     let valid = ValidRequest::parse(&body, &payments.parties).map_err(Problem::bad_request)?;
 
     // A stored key keeps its outcome when the limits become stricter. The wallet makes no new payment for it.
-    let account = payments.parties.account;
-    if let Err(cause) = payments.limits.check(account, &valid.actions)
+    if let Err(problem) = payments.admit(&valid).await
         && payments.find(&key).await?.is_none()
     {
-        return Err(Problem::new(StatusCode::FORBIDDEN, "NotAllowed", cause));
+        return Err(problem);
     }
 
     let action = valid.action();
@@ -138,7 +152,7 @@ pub(super) async fn pay(
     request.id = Some(key.clone());
     request.timeout = Some(timeout);
     let receipt = payments.wallet.execute(request).await.map_err(wallet_problem)?;
-    Ok(Json(Payment::new(&key, PaymentState::Applied(receipt), account, Some(&action))))
+    Ok(Json(Payment::new(&key, PaymentState::Applied(receipt), payments.parties.account, Some(&action))))
 }
 
 fn body_problem(rejection: &BytesRejection) -> Problem {

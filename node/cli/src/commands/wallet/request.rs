@@ -3,14 +3,15 @@
 //! An invalid request is refused here, before the wallet stores anything, so that it does not use up its key.
 
 use axum::Json;
-use bizra_client::{action_from_json, keyless_recipient, payment_action};
+use bizra_client::{action_from_json, payment_action};
 use bizra_simplex::types::Digest;
 use bizra_transaction::{Address, AnyAction, ChainId, Envelope, Instruction, PartyAction, Terms, UnsignedTransaction};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
+use crate::arguments::Entered;
 use crate::signing::keyring::Keyring;
 
 /// Either `recipient`, `asset` and `amount`, or `actions`.
@@ -88,7 +89,7 @@ struct Roles {
     controller: Option<AccountAddress>,
 }
 
-/// An address in Bech32m, or 64 hex digits.
+/// An address in Bech32m. The chain must already know one that has 64 hex digits instead.
 #[derive(Deserialize, Serialize, ToSchema)]
 #[schema(pattern = "^((0x)?[0-9a-fA-F]{64}|bizra1[02-9ac-hj-np-z]{58})$")]
 struct AccountAddress(String);
@@ -125,6 +126,7 @@ impl Parties {
 /// A request that a transaction can express.
 pub(super) struct ValidRequest {
     pub(super) actions: Vec<PartyAction>,
+    pub(super) entered: Vec<Entered>,
     memo: String,
 }
 
@@ -133,14 +135,15 @@ impl ValidRequest {
     pub(super) fn parse(body: &[u8], parties: &Parties) -> Result<Self, String> {
         let Json(mut request) = Json::<PaymentRequest>::from_bytes(body).map_err(|rejection| rejection.body_text())?;
         let memo = request.memo.take().unwrap_or_default();
-        let actions = request.into_actions(parties.account)?;
+        let documents = request.into_actions()?;
+        let read = |(index, action)| {
+            action_from_json(action, parties.account).map_err(|error| format!("actions[{index}]: {error}"))
+        };
+        let actions: Vec<_> = documents.iter().enumerate().map(read).collect::<Result<_, _>>()?;
 
         let action = AnyAction::Atomic { actions: actions.clone(), memo: memo.as_bytes() };
         check_encoding(&action, parties)?;
-        if let Some(recipient) = keyless_recipient(&action) {
-            return Err(format!("no key belongs to the recipient {recipient}; check it for typos"));
-        }
-        Ok(Self { actions, memo })
+        Ok(Self { actions, entered: documents.iter().flat_map(Entered::all_in).collect(), memo })
     }
 
     pub(super) fn action(&self) -> AnyAction<'_> {
@@ -155,17 +158,13 @@ impl ValidRequest {
 }
 
 impl PaymentRequest {
-    fn into_actions(self, account: Address) -> Result<Vec<PartyAction>, String> {
+    fn into_actions(self) -> Result<Vec<Value>, String> {
         match self {
             Self { recipient: Some(recipient), amount: Some(amount), asset: Some(asset), actions: None, .. } => {
-                let payment = json!({"kind": "Pay", "asset": asset, "recipient": recipient, "amount": amount});
-                Ok(vec![action_from_json(&payment, account)?])
+                Ok(vec![json!({"kind": "Pay", "asset": asset, "recipient": recipient, "amount": amount})])
             }
             Self { recipient: None, amount: None, asset: None, actions: Some(actions), .. } => {
-                let read = |(index, action)| {
-                    action_from_json(&json!(action), account).map_err(|error| format!("actions[{index}]: {error}"))
-                };
-                actions.iter().enumerate().map(read).collect()
+                Ok(actions.iter().map(|action| json!(action)).collect())
             }
             _ => {
                 Err(r#"send either recipient, asset and amount, or actions; the chain's coin is "asset": 0"#.to_owned())

@@ -109,6 +109,7 @@ pub(super) fn wallet_problem(error: PayError) -> Problem {
             Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "KeyInUse", detail)
         }
         PayError::OutcomeUnknown { ref cause, .. } if error.is_unknown_nonces() => unknown_nonces(cause),
+        PayError::OutcomeUnknown { ref cause, .. } if error.cannot_send() => cannot_send(cause),
         PayError::OutcomeUnknown { cause, .. } => outcome_unknown(&cause),
         PayError::Journal(_) | PayError::Client(_) => {
             Problem::new(StatusCode::SERVICE_UNAVAILABLE, "Unavailable", format!("{error}; repeat the same request"))
@@ -119,6 +120,10 @@ pub(super) fn wallet_problem(error: PayError) -> Problem {
 pub(super) fn outcome_unknown(cause: &str) -> Problem {
     let detail = format!("{cause}; the payment may still be applied, so repeat the request with the same key");
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "OutcomeUnknown", detail)
+}
+
+pub(super) fn cannot_send(cause: &str) -> Problem {
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "CannotSend", format!("{cause}; then repeat the same request"))
 }
 
 /// Not 503, because a client that kept retrying a lost key would pay it again as soon as a person accepts the nonces.

@@ -1,7 +1,7 @@
 //! The review before signing. Every command that signs or prepares a transaction passes it here.
 //!
-//! The results are warnings, because the state can change before the transaction is executed, and because a user may
-//! intend a permanent change.
+//! A probably mistyped address is an error. The other results are warnings, because the state can change before the
+//! transaction is executed, and because a user may intend a permanent change.
 
 mod addresses;
 mod consequences;
@@ -10,8 +10,7 @@ mod mentions;
 mod preview;
 mod state;
 
-use bizra_client::{Asset, Client, ClientError};
-use bizra_ledger::Account;
+use bizra_client::{Asset, Client, ClientError, retry};
 use bizra_proto::capacity::Capacity;
 use bizra_simplex::types::Digest;
 use bizra_transaction::{Address, AnyAction, AnyTransaction, AssetId, Terms, UnsignedTransaction};
@@ -23,7 +22,8 @@ use crate::output::prompt::{confirm, show, warn};
 use crate::output::summary::Summary;
 use crate::output::{OutputArgs, description};
 use crate::termination::CliError;
-use mentions::{Mention, mentions};
+pub(crate) use addresses::mistake;
+use mentions::Mention;
 use state::State;
 
 /// The `--yes` option.
@@ -108,6 +108,8 @@ impl<'a> Draft<'a> {
         client: Option<&Client>,
         options: ConfirmArgs,
     ) -> Result<(), CliError> {
+        refuse_mistakes(client, self.action, self.entered).await?;
+
         let Findings { summary, mut warnings } = self.examine(client).await;
         warnings.extend(warning);
         show(format_args!("{summary}\n"));
@@ -124,10 +126,6 @@ impl<'a> Draft<'a> {
             }
         }
 
-        let is_checksummed = |address| !self.entered.contains(&Entered { address, is_checksummed: false });
-        for mention in mentions(self.action) {
-            warnings.extend(addresses::check(mention, is_checksummed(mention.address), &state));
-        }
         warnings.extend(consequences::of(self, &state));
         let dry_run::Prediction { obstacle, cost } = dry_run::predict(self, &state);
         warnings.extend(obstacle.map(|cause| format!("the transaction would not be applied now, because {cause}")));
@@ -136,15 +134,28 @@ impl<'a> Draft<'a> {
     }
 }
 
+/// Fails if the transaction has an address that is probably mistyped.
+pub(crate) async fn refuse_mistakes(
+    client: Option<&Client>,
+    action: &AnyAction<'_>,
+    entered: &[Entered],
+) -> Result<(), CliError> {
+    match mistake(client, action, entered).await? {
+        Some(mistake) => Err(CliError::Failed(format!("nothing was signed: {mistake}"))),
+        None => Ok(()),
+    }
+}
+
 /// Prints a transaction that others will sign, with a `note` as its last field, and then the warnings.
 pub(crate) async fn show_prepared(
     transaction: &AnyTransaction<'_>,
-    entered: &[Entered],
     note: Option<&str>,
     client: Option<&Client>,
     output: OutputArgs,
 ) -> Result<(), CliError> {
-    let Findings { summary, warnings } = Draft::of(transaction, entered).examine(client).await;
+    let Findings { summary, mut warnings } = Draft::of(transaction, &[]).examine(client).await;
+    warnings.extend(mistake(client, &transaction.action, &[]).await?);
+
     let assets = description::known_assets(client, &transaction.action).await;
     let more = note.iter().map(|note| ("note", (*note).into())).collect();
     description::print(&summary, transaction, &assets, more, output)?;
@@ -152,31 +163,32 @@ pub(crate) async fn show_prepared(
     Ok(())
 }
 
-/// Reviews one recipient of a payout, with at most two queries. `asset` is `None` for the coin.
+/// What the review has found about one recipient of a payout.
+pub(crate) struct RecipientReview {
+    pub(crate) mistake: Option<String>,
+    pub(crate) warnings: Vec<String>,
+}
+
+/// Reviews one recipient of a payout. `asset` is `None` for the coin.
 pub(crate) async fn recipient(
     client: &Client,
     payer: Address,
     asset: Option<(AssetId, Asset)>,
     Entered { address, is_checksummed }: Entered,
-) -> Result<Vec<String>, ClientError> {
+) -> Result<RecipientReview, ClientError> {
     let mut state = State::default();
-    if let Some((id, asset)) = asset {
+    if let Some((id, asset)) = asset
+        && (asset.definition.powers.freeze || asset.definition.powers.allowlist)
+    {
         state.assets.0.insert(id, asset);
-        let can_restrict = asset.definition.powers.freeze || asset.definition.powers.allowlist;
-        if !is_checksummed || can_restrict {
-            state.holdings.insert((id, address), client.holding(id, address, None).await?.value);
-        }
-    }
-    if !is_checksummed {
-        let found = client.account(address).await?;
-        state.accounts.insert(address, Account { balance: found.balance, nonce: found.nonce, has_keys: false });
+        state.holdings.insert((id, address), retry(|| client.holding(id, address, None)).await?.value);
     }
 
     let asset = asset.map(|(id, _)| id);
-    let found = [
-        addresses::check(Mention { role: "recipient", address, asset }, is_checksummed, &state),
+    let mistake = addresses::check(Some(client), Mention { role: "recipient", address, asset }, is_checksummed).await?;
+    let warnings = [
         asset.and_then(|id| state.restriction(id, address)),
         (address == payer).then(|| "the recipient is the paying account".to_owned()),
     ];
-    Ok(found.into_iter().flatten().collect())
+    Ok(RecipientReview { mistake, warnings: warnings.into_iter().flatten().collect() })
 }

@@ -72,13 +72,6 @@ impl State {
         self.chain.as_ref()?.capacity.as_ref()?.try_into().ok()
     }
 
-    /// True if the address is known to have neither an account nor a holding of the asset.
-    pub(super) fn is_unused(&self, address: Address, asset: Option<AssetId>) -> bool {
-        let holding = asset.and_then(|id| self.holdings.get(&(id, address)));
-        self.accounts.get(&address) == Some(&Account::default())
-            && holding.is_none_or(|holding| *holding == Holding::empty(holding.asset))
-    }
-
     /// Says why a holder can neither send nor receive an asset.
     pub(super) fn restriction(&self, id: AssetId, holder: Address) -> Option<String> {
         let asset = self.assets.0.get(&id)?;

@@ -31,8 +31,8 @@ pub(super) fn submit(devnet: &Devnet, key: &str, arguments: &[&str]) {
 /// Returns its address.
 fn activate_dead_validator(devnet: &Devnet, name: &str) -> String {
     let (key, volume, proof) = (format!("{name}.key"), devnet.path(name), devnet.path(&format!("{name}.proof")));
-    let owner = run(&["keygen", "--out", &devnet.path(&key)]).unwrap().trim().to_owned();
-    submit(devnet, "account.key", &["tx", "send", "--to", &owner, "--amount", "1003"]);
+    let owner = json(&["keygen", "--out", &devnet.path(&key)])["address"].as_str().unwrap().to_owned();
+    submit(devnet, "account.key", &["tx", "send", "--to", &devnet.path(&key), "--amount", "1003"]);
     let volume = ["--data-dir", &volume, "--volume-id", name];
     let mut init = command(&[&["init-key", "--chain-id", "devnet", "--node-name", name], &volume[..]].concat());
     assert!(init.env("BIZRA_TERMINATION_LOG", devnet.path(&format!("{name}.json"))).output().unwrap().status.success());

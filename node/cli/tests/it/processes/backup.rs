@@ -7,6 +7,7 @@ use std::process::Command;
 use bizra_node::consensus::{RecordFile, binding};
 use bizra_node::identity::SignerDirectory;
 use bizra_simplex::types::{Digest, Epoch, View};
+use bizra_test_support::RECIPIENT;
 use bizra_test_support::random::Random;
 use bizra_test_support::s3::{BUCKET, S3};
 use bizra_test_support::{wait, wait_for_count};
@@ -41,8 +42,8 @@ fn load(devnet: &Devnet, rate: &str) -> Process {
 
 /// Pays from the devnet's account, and returns the receipt.
 pub(super) fn pay(devnet: &Devnet) -> Value {
-    let (key, recipient, node) = (devnet.path("account.key"), "07".repeat(32), devnet.url(0));
-    process::json(&["tx", "send", "--key", &key, "--to", &recipient, "--amount", "1", "--node", &node, "--wait"])
+    let (key, recipient, node) = (devnet.path("account.key"), RECIPIENT, devnet.url(0));
+    process::json(&["tx", "send", "--key", &key, "--to", recipient, "--amount", "1", "--node", &node, "--wait"])
 }
 
 /// Moves every volume to `lost-ROUND-NAME`, and gives each node an empty one with new keys.

@@ -123,7 +123,7 @@ fn a_key_file_names_its_account_in_every_argument() {
     terminal.save("holder.txt", &terminal.expand("@holder").parse::<Address>().unwrap().to_string());
     terminal.fails("tx send --to holder.txt --amount 7", "must end in .key");
     terminal.save("rows.csv", "id,recipient,amount\n1,holder.key,7\n");
-    terminal.fails("payout rows.csv --asset 0", "is not an address");
+    terminal.fails("payout rows.csv --asset 0 --batch may", "is not an address");
 
     for (line, code) in [(["account", "typo"], 1), (["holdings", "typo"], 2)] {
         assert_eq!(crate::common::process::command(&line).output().unwrap().status.code(), Some(code), "{line:?}");

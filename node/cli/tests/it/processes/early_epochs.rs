@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use bizra_test_support::{HANG_TIMEOUT, wait_for_count};
+use bizra_test_support::{HANG_TIMEOUT, RECIPIENT, wait_for_count};
 use serde_json::Value;
 
 use crate::common::devnet::Devnet;
@@ -73,7 +73,7 @@ pub(super) fn verify(devnet: &Devnet, node: usize) {
 /// Verifies the receipt of a new payment from the genesis and the links alone.
 fn assert_offline_receipt_verifies(devnet: &Devnet) {
     let node = devnet.url(0);
-    let payment = ["tx", "send", "--key", &devnet.path("account.key"), "--to", &"09".repeat(32), "--amount", "250"];
+    let payment = ["tx", "send", "--key", &devnet.path("account.key"), "--to", RECIPIENT, "--amount", "250"];
     let paid = process::json(&[&payment[..], &["--wait", "--node", &node]].concat());
     devnet.load_until_height(4, number(&paid, "height") + 32);
 

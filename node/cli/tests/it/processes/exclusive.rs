@@ -206,7 +206,7 @@ async fn only_the_owner_can_read_a_new_store_or_journal() {
     let setup = Setup::new().await;
     let _wallet = setup.stored(&setup.signer).await.options(setup.file("journal")).open().await.unwrap();
 
-    for name in ["store.db", "store.db-wal", "store.db-shm", "journal"] {
+    for name in ["store.db", "store.db-journal", "journal"] {
         assert_eq!(fs::metadata(setup.devnet.path(name)).unwrap().permissions().mode() & 0o777, 0o600, "{name}");
     }
 }

@@ -4,6 +4,7 @@ use std::process::Command;
 
 use bizra_client::Client;
 use bizra_proto::v1::SubscribeRequest;
+use bizra_test_support::RECIPIENT;
 use bizra_test_support::devnet::Service;
 use bizra_test_support::{HANG_TIMEOUT, http, wait, wait_for_count};
 use tokio::net::{TcpListener, TcpStream};
@@ -68,8 +69,8 @@ fn a_member_that_is_cut_off_and_its_full_node_send_clients_to_other_nodes() {
     let mut events = runtime.block_on(client.events(applied)).unwrap();
 
     drop(balancer);
-    let (key, recipient, timeout) = (devnet.path("account.key"), "07".repeat(32), HANG_TIMEOUT.as_secs().to_string());
-    let pay = ["tx", "send", "--to", &recipient, "--amount", "7", "--key", &key, "--wait", &timeout];
+    let (key, recipient, timeout) = (devnet.path("account.key"), RECIPIENT, HANG_TIMEOUT.as_secs().to_string());
+    let pay = ["tx", "send", "--to", recipient, "--amount", "7", "--key", &key, "--wait", &timeout];
     let receipt = json(&[&pay[..], &["--node", &devnet.url(0)]].concat());
     let account = format!("/v1/accounts/{recipient}");
     let transaction = format!("/v1/transactions/{}", receipt["id"].as_str().unwrap());
@@ -92,8 +93,8 @@ fn a_member_that_is_cut_off_and_its_full_node_send_clients_to_other_nodes() {
         let is_refused = |(status, _): &(u16, String)| *status == 503;
         wait("a refusal", || devnet.post(node, "/v1/transactions", r#"{"transaction":"00"}"#).filter(is_refused));
     }
-    assert!(run(&["account", &recipient, "--node", &devnet.url(3)]).unwrap_err().contains("query another node"));
-    assert_eq!(json(&["account", &recipient, "--node", &nodes])["balance"], "7");
+    assert!(run(&["account", recipient, "--node", &devnet.url(3)]).unwrap_err().contains("query another node"));
+    assert_eq!(json(&["account", recipient, "--node", &nodes])["balance"], "7");
     json(&[&pay[..], &["--node", &nodes]].concat());
     wait_for_count("the network height", devnet.height(0).unwrap(), || devnet.count(3, "bizra_network_height"));
 

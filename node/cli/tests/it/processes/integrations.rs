@@ -4,6 +4,7 @@ use std::io::Read as _;
 use std::net::TcpListener;
 use std::process::Command;
 
+use bizra_test_support::RECIPIENT;
 use bizra_test_support::certificates::PrivateCa;
 use bizra_test_support::{HANG_TIMEOUT, wait};
 use rustls::{ServerConnection, StreamOwned};
@@ -46,7 +47,7 @@ fn traces_are_sent_to_a_collector_with_a_private_ca() {
         devnet.wait_ready(0);
         let mut pay =
             command(&["tx", "send", "--key", &devnet.path("account.key"), "--node", &devnet.url(0), "--wait"]);
-        pay.args(["--to", &"07".repeat(32), "--amount", "1"]);
+        pay.args(["--to", RECIPIENT, "--amount", "1"]);
         pay.env("TRACEPARENT", format!("00-{}-{}-01", "ab".repeat(16), "cd".repeat(8)));
         assert!(pay.output().unwrap().status.success());
         let (stream, _) = wait("the node to connect", || collector.accept().ok());

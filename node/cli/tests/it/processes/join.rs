@@ -6,6 +6,7 @@ use std::fs;
 use crate::common::devnet::Devnet;
 use crate::common::process;
 use crate::common::waiting::wait;
+use bizra_test_support::RECIPIENT;
 
 /// Starts a devnet with short epochs and enough accounts for a snapshot of several chunks. Its nodes prune blocks and
 /// serve snapshots slowly.
@@ -36,7 +37,7 @@ fn a_validator_without_a_database_joins_at_a_snapshot_resumes_after_a_kill_and_v
     let mut devnet = start();
     devnet.wait_height(0, 2);
     devnet.wait_ready(0);
-    let transfer = ["tx", "sign", "--to", &"07".repeat(32), "--amount", "250", "--key", &devnet.path("account.key")];
+    let transfer = ["tx", "sign", "--to", RECIPIENT, "--amount", "250", "--key", &devnet.path("account.key")];
     let terms = ["--chain-id", "devnet", "--nonce", "0", "--expiry-height", "200"];
     let payment = process::json(&[&transfer[..], &terms].concat()).to_string();
     let accepted = devnet.post(0, "/v1/transactions", &payment).unwrap();

@@ -4,10 +4,9 @@ use std::fs;
 use std::process::Command;
 
 use super::assets::Terminal;
-use super::review::on_terminal;
 use crate::common::process::command;
 
-const PAY: &str = "payout may.csv --asset 1";
+const PAY: &str = "payout may.csv --asset 1 --batch may";
 const MAY: &str = "id,recipient,amount,reference\n01,@first,25.50 EUR,=1+1\n02,@second,2 EUR,b\n03,@third,3.00,c\n";
 
 /// The owner has 1,000,000,000.00 EUR.
@@ -66,7 +65,7 @@ fn a_frozen_recipient_fails_alone_and_is_paid_once_by_a_retry() {
     for line in [&*retry, &retry, PAY] {
         assert_eq!(terminal.json(line)["paid"]["formatted"], "32.50 EUR");
     }
-    terminal.ok("tx cancel payout/default/4/1 --unused");
+    terminal.ok("tx cancel payout/may/4/1 --unused");
     terminal.save("may.csv", &(MAY.replace("2 EUR", "4 EUR") + "4,@first,1.00,d"));
     exits(&terminal, &retry, 3, "Canceled");
     assert_eq!(balances(&terminal), [2550, 400, 300]);
@@ -91,19 +90,12 @@ fn a_row_in_another_currency_is_never_paid() {
 }
 
 #[test]
-fn a_reused_sheet_causes_a_question_and_its_summary_dates_the_earlier_rows() {
+fn an_added_row_is_paid_alone_and_the_summary_dates_the_earlier_rows() {
     let terminal = bank();
     terminal.ok(PAY);
     terminal.save("may.csv", &format!("{MAY}4,@first,1.00,d"));
-    let [_, with_batch] = terminal.run(&format!("{PAY} --dry-run --batch default"), true);
-    assert!(!with_batch.contains("NOT paid again"), "{with_batch}");
 
-    let (succeeded, screen) = on_terminal(&terminal, &format!("exec $NODE {PAY}"), "n");
-    assert!(!succeeded && screen.contains("NOT paid again") && screen.contains("Continue? [y/N]"), "{screen}");
-    assert_eq!(balances(&terminal), [2550, 200, 300]);
-
-    let [summary, warnings] = terminal.run(PAY, true);
-    assert!(warnings.contains("warning: the file has changed since earlier runs paid 30.50 EUR"), "{warnings}");
+    let [summary, _] = terminal.run(PAY, true);
     assert!(
         summary.starts_with("this run 1.00 EUR in 1 row\nearlier  30.50 EUR in 3 rows, the last on 2"),
         "{summary}"
@@ -112,22 +104,35 @@ fn a_reused_sheet_causes_a_question_and_its_summary_dates_the_earlier_rows() {
 }
 
 #[test]
-fn a_copy_of_a_paid_file_without_its_batch_causes_a_question() {
+fn a_copy_of_a_paid_file_is_paid_only_in_a_new_batch() {
     let terminal = bank();
-    terminal.ok(&format!("{PAY} --batch 2027-05"));
-    terminal.save("copy.csv", &MAY.replace("2 EUR", "4 EUR"));
-    let pay_copy = PAY.replace("may.csv", "copy.csv");
+    terminal.ok(PAY);
+    terminal.save("copy.csv", MAY);
 
-    let (succeeded, screen) = on_terminal(&terminal, &format!("exec $NODE {pay_copy}"), "n");
-    assert!(!succeeded && screen.contains("PAID AGAIN") && screen.contains("Continue? [y/N]"), "{screen}");
+    exits(&terminal, "payout copy.csv --asset 1 --yes", 2, "--batch");
+    exits(&terminal, &PAY.replace("may.csv", "copy.csv"), 1, "new --batch");
     exits(&terminal, &PAY.replace("may.csv", "may.result.csv"), 1, "it is the result of a payout");
     terminal.save("empty.csv", "");
     exits(&terminal, &PAY.replace("may.csv", "empty.csv"), 1, "it is empty");
     assert_eq!(balances(&terminal), [2550, 200, 300]);
 
-    let [_, warnings] = terminal.run(&format!("{pay_copy} --batch 2027-06"), true);
-    assert!(!warnings.contains("PAID AGAIN"), "{warnings}");
-    assert_eq!(balances(&terminal), [5100, 600, 600]);
+    terminal.ok("payout copy.csv --asset 1 --batch june");
+    assert_eq!(balances(&terminal), [5100, 400, 600]);
+}
+
+#[test]
+fn a_hex_recipient_is_paid_only_if_the_chain_knows_it() {
+    let terminal = bank();
+    let hex = terminal.expand("@second").parse::<bizra_transaction::Address>().unwrap().to_string();
+    terminal.save("may.csv", &MAY.replace("@second", &hex));
+    for options in ["--yes", "--dry-run", "--skip-recipient-checks"] {
+        exits(&terminal, &format!("{PAY} {options}"), 1, &format!("row 3: the recipient {hex:.8}… has no account"));
+    }
+    assert_eq!(balances(&terminal), [0; 3]);
+
+    terminal.ok("asset mint 1 --to @second --amount 1");
+    terminal.ok(PAY);
+    assert_eq!(balances(&terminal), [2550, 201, 300]);
 }
 
 #[test]
@@ -171,13 +176,16 @@ fn no_edit_reused_id_or_lost_store_pays_twice_or_skips_a_payout() {
     terminal.save("may.csv", sorted);
     exits(&terminal, PAY, 0, "row 2: it differs from row 3 only in its ID");
     exits(&terminal, PAY, 0, "nothing is left to pay");
-    exits(&terminal, &format!("{PAY} --batch other"), 1, "no longer has");
+    exits(&terminal, "payout may.csv --asset 1 --batch other", 1, "no longer has");
     exits(&terminal, &format!("{PAY} --store lost.db"), 1, "paid twice");
     exits(&terminal, &format!("{PAY} --store owner.key.db --key first.key"), 1, "same payer");
 
     terminal.save("june.csv", MAY);
-    exits(&terminal, "payout june.csv --asset 1", 1, "new --batch");
-    assert_eq!(terminal.json("payout june.csv --asset 1 --resume --result copy.csv")["paidEarlier"]["rows"], 3);
+    exits(&terminal, "payout june.csv --asset 1 --batch may", 1, "new --batch");
+    assert_eq!(
+        terminal.json("payout june.csv --asset 1 --batch may --resume --result copy.csv")["paidEarlier"]["rows"],
+        3
+    );
     assert_eq!(balances(&terminal), [2550, 200, 600]);
     terminal.ok("payout june.csv --asset 1 --batch june");
     assert_eq!(balances(&terminal), [5100, 400, 900]);
@@ -187,11 +195,11 @@ fn no_edit_reused_id_or_lost_store_pays_twice_or_skips_a_payout() {
 fn nothing_is_paid_or_overwritten_unless_every_check_passes() {
     let terminal = bank();
     fs::copy(bizra_test_support::repository().join("examples/payout.csv"), terminal.devnet.path("sample.csv")).unwrap();
-    assert_eq!(terminal.json("payout sample.csv --asset 1 --dry-run")["total"]["formatted"], "3675.50 EUR");
+    assert_eq!(terminal.json("payout sample.csv --asset 1 --batch may --dry-run")["total"]["formatted"], "3675.50 EUR");
     terminal.ok(&format!("{PAY} --dry-run"));
     for (row, cause) in [("4,@first,25,d", "row 5: amount \"25\""), ("4,@first,999999999.00,d", "but the payer has")] {
         terminal.save("bad.csv", &format!("{MAY}{row}"));
-        exits(&terminal, "payout bad.csv --asset 1", 1, cause);
+        exits(&terminal, "payout bad.csv --asset 1 --batch may", 1, cause);
     }
     for name in ["owner.key.db", "may.result.csv", "bad.result.csv"] {
         assert!(!fs::exists(terminal.devnet.path(name)).unwrap(), "{name}");
@@ -223,7 +231,7 @@ fn several_keys_a_sponsor_and_the_coin_work() {
     terminal.fails(&pay, "--sponsor");
 
     terminal.save("coin.csv", "id,recipient,amount\n1,@holder,8");
-    terminal.ok("payout coin.csv --asset 0");
+    terminal.ok("payout coin.csv --asset 0 --batch coin");
     let [_, warnings] = terminal.run(&format!("{pay} --dry-run"), true);
     assert!(warnings.contains("up to 3 recipients are new") && warnings.contains("has 2 left"), "{warnings}");
     terminal.ok(&format!("{pay} --sponsor owner.key"));

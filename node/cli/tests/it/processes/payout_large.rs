@@ -14,7 +14,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::assets::Terminal;
 use super::payout::{balance, bank, exits, process, result_column};
 
-const PAY: &str = "payout may.csv --asset 1 --unit base-units";
+const PAY: &str = "payout may.csv --asset 1 --batch may --unit base-units";
 
 /// A payout in which row `n` pays `n` base units to its own recipient.
 struct Payroll {
@@ -157,7 +157,7 @@ fn a_stopped_payout_holds_up_others_until_it_is_canceled_as_a_whole() {
     terminal.fails(&format!("tx status {first_unsigned}"), "the store has no ID");
 
     terminal.save("right.csv", "id,recipient,amount\nright,@first,5.00");
-    for line in ["payout right.csv --asset 1 --dry-run", "payout right.csv --asset 1"] {
+    for line in ["payout right.csv --asset 1 --batch may --dry-run", "payout right.csv --asset 1 --batch may"] {
         exits(terminal, line, 1, "open payments of");
     }
     let sent = terminal.json("account @owner")["nonce"].as_u64().unwrap() - 2;
@@ -168,7 +168,7 @@ fn a_stopped_payout_holds_up_others_until_it_is_canceled_as_a_whole() {
     assert_eq!(count("reason", "Canceled") as u64, ROWS as u64 - sent);
 
     exits(terminal, &pay, 3, "--retry-canceled");
-    terminal.ok("payout right.csv --asset 1");
+    terminal.ok("payout right.csv --asset 1 --batch may");
     assert_eq!(balance(terminal, "@owner"), 100_000_000_000 - 500 - (1..=sent).sum::<u64>());
 }
 

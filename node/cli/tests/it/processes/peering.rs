@@ -11,6 +11,7 @@ use bizra_node::identity::{ConsensusKey, SignerDirectory};
 use bizra_node::p2p::remote::Rejection;
 use bizra_node::peering::record::{AddressRecord, Advertisement};
 use bizra_simplex::types::Digest;
+use bizra_test_support::RECIPIENT;
 use bizra_test_support::devnet::Service;
 use bizra_test_support::{HANG_TIMEOUT, wait_for_count};
 use bizra_transaction::NodeAuthorization;
@@ -215,7 +216,7 @@ fn a_full_node_behind_one_validator_becomes_ready() {
     // The chain now depends on the connection between the first two.
     devnet.kill(3);
     let (key, node, timeout) = (devnet.path("account.key"), devnet.url(FIFTH), HANG_TIMEOUT.as_secs().to_string());
-    run(&["tx", "send", "--to", &"07".repeat(32), "--amount", "1", "--key", &key, "--node", &node, "--wait", &timeout])
+    run(&["tx", "send", "--to", RECIPIENT, "--amount", "1", "--key", &key, "--node", &node, "--wait", &timeout])
         .unwrap();
 }
 

@@ -9,6 +9,7 @@ use crate::common::process::run;
 use crate::common::waiting::wait;
 use bizra_node::configuration::Configuration;
 use bizra_node::identity::{CertificateAuthority, SignerDirectory};
+use bizra_test_support::RECIPIENT;
 use bizra_test_support::wait_for_count;
 
 /// The fourth validator runs under a name that is not in the genesis, like a validator that joined later.
@@ -55,8 +56,8 @@ fn a_validator_under_another_name_is_known_by_its_key_once_it_is_configured() {
     let refusals = || Some(devnet.metrics(0)?.count("bizra_network_streams_refused_total", &["unknown_name"]));
     wait_for_count("the rejections of the unknown validator", 3, refusals);
     // A client that times out learns that its transaction may still be executed, and how to avoid sending it twice.
-    let (key, recipient, node) = (devnet.path("account.key"), "07".repeat(32), devnet.url(0));
-    let send = ["tx", "send", "--amount", "0", "--to", &recipient, "--key", &key, "--wait", "1", "--node", &node];
+    let (key, recipient, node) = (devnet.path("account.key"), RECIPIENT, devnet.url(0));
+    let send = ["tx", "send", "--amount", "0", "--to", recipient, "--key", &key, "--wait", "1", "--node", &node];
     // A node that is still starting rejects the transaction instead.
     let error = wait("v0 to admit the transaction", || {
         Some(run(&send).unwrap_err()).filter(|error| error.contains("may still be executed"))

@@ -1,7 +1,7 @@
 //! Full nodes do not order transactions, so they relay them to validators. One validator is killed during the test.
 
 use bizra_client::{Address, Client, Payment, Signer, Wallet, WalletOptions};
-use bizra_test_support::{Progress, wait_for_count};
+use bizra_test_support::{Progress, RECIPIENT, wait_for_count};
 use bizra_transaction::{AnyAction, ChainId, Terms};
 use bytes::Bytes;
 use ed25519_zebra::SigningKey;
@@ -32,12 +32,12 @@ async fn transactions_sent_to_full_nodes_are_finalized_while_a_validator_is_kill
     let mut devnet = Devnet::with_full_nodes(4, 2);
     (0..6).for_each(|node| devnet.run(node));
     let key = devnet.path("account.key");
-    let recipient = "07".repeat(32);
+    let recipient = RECIPIENT;
     (0..6).for_each(|node| devnet.wait_ready(node));
     // Send one account's payments to the full nodes in turn, as a Service would.
     for payment in 0..10 {
         let url = devnet.url(4 + payment % 2);
-        run(&["tx", "send", "--to", &recipient, "--amount", "1", "--wait", "--key", &key, "--node", &url]).unwrap();
+        run(&["tx", "send", "--to", recipient, "--amount", "1", "--wait", "--key", &key, "--node", &url]).unwrap();
     }
     // Submit through the REST API alone, as in docs/clients.md.
     let chain = devnet.json(4, "/v1/chain").unwrap();
@@ -45,11 +45,11 @@ async fn transactions_sent_to_full_nodes_are_finalized_while_a_validator_is_kill
     let sender = json(&["account", "--key", &key, "--node", &devnet.url(4)])["address"].clone();
     let account = devnet.json(4, &format!("/v1/accounts/{}", sender.as_str().unwrap())).unwrap();
     let terms = ["--chain-id", "devnet", "--nonce", &account["nextNonce"].to_string(), "--expiry-height", &expiry];
-    let transfer = ["tx", "sign", "--to", &recipient, "--amount", "1", "--key", &key];
+    let transfer = ["tx", "sign", "--to", recipient, "--amount", "1", "--key", &key];
     let body = json(&[&transfer[..], &terms].concat()).to_string();
     let (status, answer) = devnet.post(4, "/v1/transactions", &body).unwrap();
     assert_eq!(status, 202, "{answer}");
-    let balance = || json(&["account", &recipient, "--node", &devnet.url(0)])["balance"].clone();
+    let balance = || json(&["account", recipient, "--node", &devnet.url(0)])["balance"].clone();
     wait("eleven payments at a validator", || (balance() == "11").then_some(()));
 
     let clients = [Client::connect(&devnet.url(4)).await.unwrap(), Client::connect(&devnet.url(5)).await.unwrap()];
@@ -60,7 +60,7 @@ async fn transactions_sent_to_full_nodes_are_finalized_while_a_validator_is_kill
     let height = try_join_all(deposits).await.unwrap().iter().map(|receipt| receipt.height).max().unwrap();
     (0..6).for_each(|node| _ = devnet.wait_height(node, height));
     let (chain, expiry_height) = (ChainId::new("devnet").unwrap(), height + 20_000);
-    let transfer = AnyAction::Transfer { recipient: Address([7; 32]), amount: 1, memo: &[] };
+    let transfer = AnyAction::Transfer { recipient: Address([9; 32]), amount: 1, memo: &[] };
     for round in 0..ROUNDS {
         for (client, senders) in clients.iter().zip(senders.chunks(senders.len() / 2)) {
             let mut transactions = Vec::new();

@@ -123,7 +123,9 @@ async fn finish_payout(commit: &str) {
 
     let [file, key] = ["payout/salaries.csv", "payout/bank.key"].map(|name| devnet.path(name));
     let node = devnet.url(0);
-    let payout = ["payout", &file, "--asset", "1", "--unit", "base-units", "--key", &key, "--node", &node];
+    // These releases had a default batch.
+    let options = ["--batch", "default", "--asset", "1", "--unit", "base-units", "--key", &key, "--node", &node];
+    let payout = [&["payout", &file], &options[..]].concat();
     let other_store = process::run(&[&payout[..], &["--store", &devnet.path("other.db")]].concat());
     assert!(other_store.unwrap_err().contains("paid twice"), "the result file must still identify its store");
 
@@ -158,9 +160,9 @@ async fn cancel_payout(commit: &str) {
     let devnet = start(commit);
     let payer = Payer::new(&devnet, "payout/bank.key").await;
     let [stopped, other, key] = ["payout/salaries.csv", "other.csv", "payout/bank.key"].map(|name| devnet.path(name));
-    fs::write(&other, format!("id,recipient,amount\nother,{},5", payer.recipient)).unwrap();
+    fs::write(&other, format!("id,recipient,amount\nother,{},5", payer.recipient.to_bech32m())).unwrap();
     let node = devnet.url(0);
-    let options = ["--asset", "1", "--unit", "base-units", "--key", &key, "--node", &node];
+    let options = ["--batch", "default", "--asset", "1", "--unit", "base-units", "--key", &key, "--node", &node];
     let [stopped, other] = [&stopped, &other].map(|file| [&["payout", file], &options[..]].concat());
 
     let refusal = process::run(&other).unwrap_err();

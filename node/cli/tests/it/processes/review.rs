@@ -29,37 +29,62 @@ pub(super) fn on_terminal(terminal: &Terminal, line: &str, answer: &str) -> (boo
 }
 
 #[test]
-fn typos_and_permanent_changes_cause_a_warning_in_a_script() {
-    let terminal = bank();
-    let (keyless, unused) = (Address([2; 32]), terminal.expand("@third").parse::<Address>().unwrap());
-    terminal
-        .ok("keys set @first @second --threshold 2 --from @first --key first.key --key second.key --sponsor owner.key");
+fn a_probable_typo_is_an_error_even_with_yes() {
+    let terminal = Terminal::start(&["--admission", "approval"]);
+    terminal.ok("asset create EUR --decimals 2 --powers freeze");
+    terminal.ok("asset mint 1 --to @holder --amount 500");
+    let keyless = Address([2; 32]).to_bech32m();
+    let unused = terminal.expand("@third").parse::<Address>().unwrap();
     let roles = json!([{"kind": "SetAsset", "asset": 1, "roles": {"minter": unused.to_string()}}]);
     terminal.save("roles.json", &roles.to_string());
-    let cases = [
+
+    for (line, cause) in [
         (format!("asset mint 1 --to {unused} --amount 5"), "has no account, and a hex address has no checksum"),
         (format!("asset freeze 1 {unused}"), "has no account"),
-        (format!("asset freeze 1 {keyless}"), "no key belongs to the holder"),
-        (format!("asset roles 1 --administrator {keyless}"), "no role of the asset can ever be reassigned"),
+        (format!("asset roles 1 --administrator {keyless}"), "no key belongs to the administrator"),
+        (format!("tx send --to {keyless} --amount 5"), "no key belongs to the recipient"),
+        (format!("validator approve {unused} --power 1"), "has no account"),
         ("tx send --actions roles.json".into(), "has no account"),
-        ("asset roles 1 --administrator @holder".into(), "you cannot undo this: only @holder"),
-        ("asset roles 1 --minter @first".into(), "the minter needs 2 signatures"),
-        ("asset create USD --decimals 2 --minter @first".into(), "the minter needs 2 signatures"),
-        ("asset create USD --decimals 18".into(), "a highest supply of 9.223372036854775807 USD"),
-        ("asset freeze 1 @holder".into(), "@holder cannot spend its 5.00 EUR"),
-        ("asset pause 1".into(), "no holder can spend"),
-        ("asset clawback 1 @holder --to @owner --amount 1".into(), "takes 0.01 EUR from @holder"),
-        ("asset burn 1 --amount 1".into(), "@owner has only 0.00 EUR"),
-        ("asset allow 1 @holder".into(), "PowerDisabled"),
-        ("keys set @first @second --threshold 2".into(), "losing 1 of the 2 locks"),
-        ("stake reserve 5".into(), "are locked"),
+    ] {
+        for options in ["--yes", "--id typo", "--from @owner --prepare typo.bin"] {
+            terminal.fails(&format!("{line} {options}"), cause);
+        }
+    }
+    let offline = format!("tx sign --to {unused} --amount 5 --genesis genesis.json --nonce 2 --expiry-height 9");
+    terminal.fails(&offline, "cannot be looked up without a node");
+    assert!(!std::fs::exists(terminal.devnet.path("typo.bin")).unwrap());
+    assert_eq!(terminal.json("account @owner")["nonce"], 2);
+
+    // This owner has no account.
+    let owner = terminal.expand("@v0/owner").parse::<Address>().unwrap();
+    terminal.ok(&format!("validator approve {owner} --power 0 --from @v0/owner --prepare vote.bin"));
+    terminal.ok(&format!("asset roles 1 --minter {}", Address([0; 32])));
+}
+
+#[test]
+fn permanent_changes_cause_a_warning_in_a_script() {
+    let terminal = bank();
+    terminal
+        .ok("keys set @first @second --threshold 2 --from @first --key first.key --key second.key --sponsor owner.key");
+    let cases = [
+        ("asset roles 1 --administrator @holder", "you cannot undo this: only @holder"),
+        ("asset roles 1 --minter @first", "the minter needs 2 signatures"),
+        ("asset create USD --decimals 2 --minter @first", "the minter needs 2 signatures"),
+        ("asset create USD --decimals 18", "a highest supply of 9.223372036854775807 USD"),
+        ("asset freeze 1 @holder", "@holder cannot spend its 5.00 EUR"),
+        ("asset pause 1", "no holder can spend"),
+        ("asset clawback 1 @holder --to @owner --amount 1", "takes 0.01 EUR from @holder"),
+        ("asset burn 1 --amount 1", "@owner has only 0.00 EUR"),
+        ("asset allow 1 @holder", "PowerDisabled"),
+        ("keys set @first @second --threshold 2", "losing 1 of the 2 locks"),
+        ("stake reserve 5", "are locked"),
     ];
     for (number, (line, warning)) in cases.iter().enumerate() {
         let [_, printed] = terminal.run(&format!("{line} --from @owner --prepare {number}.bin"), true);
         assert!(printed.contains(&terminal.expand(warning)), "{line}: {printed}");
     }
-    for line in ["tx show 3.bin", "tx sign 3.bin --key owner.key", "tx attach 3.bin --key owner.key", &cases[3].0] {
-        assert!(terminal.run(line, true)[1].contains(cases[3].1), "{line}");
+    for line in ["tx show 0.bin", "tx sign 0.bin --key owner.key", "tx attach 0.bin --key owner.key", cases[0].0] {
+        assert!(terminal.run(line, true)[1].contains(&terminal.expand(cases[0].1)), "{line}");
     }
 }
 
@@ -113,7 +138,7 @@ fn a_person_is_asked_but_a_script_on_a_terminal_is_not() {
     assert!(on_terminal(&terminal, "exec $NODE account @holder", "").1.contains("holds 5.00 EUR of asset 1"));
     assert!(on_terminal(&terminal, "exec $NODE keygen --out shown.key", "").1.contains("bizra1"));
     let [address, note] = terminal.run("keygen --out read.key", true);
-    assert_eq!((hex::decode(address.trim()).unwrap().len(), &*note), (32, ""));
+    assert!(address.starts_with("bizra1") && note.is_empty(), "{address}{note}");
 }
 
 #[test]

@@ -36,7 +36,7 @@ fn save(devnet: &Devnet, name: &str, arguments: &[&str]) -> String {
 }
 
 #[test]
-fn a_mistyped_recipient_is_rejected_in_bech32m_and_causes_a_warning_in_hex() {
+fn a_mistyped_recipient_is_refused_and_hex_needs_an_account() {
     let devnet = start(&[]);
     let created = process::json(&["keygen", "--out", &devnet.path("to.key")]);
     let (hex, checked) = (created["address"].as_str().unwrap(), created["bech32m"].as_str().unwrap());
@@ -46,18 +46,21 @@ fn a_mistyped_recipient_is_rejected_in_bech32m_and_causes_a_warning_in_hex() {
         (output.status.success(), String::from_utf8(output.stderr).unwrap())
     };
     let typo = format!("{}{}", &checked[..63], if checked.ends_with('q') { 'p' } else { 'q' });
-    for (to, is_paid, message) in [
-        (&*typo, false, "typo"),
-        (&hex[1..], false, "64 hex digits"),
-        (&"02".repeat(32), true, "no key belongs"),
-        (hex, true, "has no account"),
+    let secret = fs::read_to_string(devnet.path("to.key")).unwrap();
+    for (to, message) in [
+        (&*typo, "typo"),
+        (&hex[1..], "64 hex digits"),
+        (&"02".repeat(32), "no key belongs"),
+        (&"00".repeat(32), "no key belongs"),
+        (hex, "has no account"),
+        (secret.trim(), "nothing was signed"),
     ] {
         let (paid, printed) = pay(to);
-        assert!(paid == is_paid && printed.contains(message), "{to}: {printed}");
+        assert!(!paid && printed.contains(message) && !printed.contains(secret.trim()), "{to}: {printed}");
     }
-    assert_eq!([pay(hex), pay(checked)], [(true, String::new()), (true, String::new())]);
+    assert_eq!([pay(checked), pay(hex)], [(true, String::new()), (true, String::new())]);
     let account = devnet.json(0, &format!("/v1/accounts/{checked}")).unwrap();
-    assert_eq!((&account["address"], &account["balance"]), (&json!(hex), &json!("3")));
+    assert_eq!((&account["address"], &account["balance"]), (&json!(hex), &json!("2")));
     assert_eq!(devnet.get(0, &format!("/v1/accounts/{typo}")).unwrap().0, 400);
 }
 

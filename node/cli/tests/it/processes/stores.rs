@@ -138,7 +138,7 @@ async fn mints_swaps_and_sponsored_payments_are_applied_once() {
         assert!(matches!(wallet.execute(Request::new("swap", [mint.clone()])).await, Err(PayError::IdInUse(_))));
 
         let alone = setup.stored(&customer).await.open().await.unwrap();
-        assert_eq!(reason(alone.pay(purchase("unsponsored")).await), "InsufficientBalance");
+        assert!(alone.pay(purchase("unsponsored")).await.unwrap_err().cannot_send());
         let sponsored = setup.stored(&customer).await.sponsor(bank, [setup.signer.clone()]).open().await.unwrap();
         assert_eq!(
             sponsored.pay(purchase("sponsored")).await.unwrap(),
@@ -224,4 +224,36 @@ async fn a_wallet_leaves_an_address_that_has_stopped_responding() {
     is_dead.store(true, Ordering::Relaxed);
     wallet.pay(setup.payment("after", 10)).await.unwrap();
     assert_eq!(setup.received().await, 11);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sender_that_cannot_send_gives_no_outcome_and_keeps_its_ids() {
+    let setup = Setup::new().await;
+    let faucet = setup.replica().await;
+    let new = Signer::from(SigningKey::from([77; 32]));
+    let wallet = setup.stored(&new).await.open().await.unwrap();
+    assert!(wallet.cancel("order-1", None).await.unwrap_err().cannot_send());
+
+    // The first payment empties the account, so the second lacks its fee.
+    for id in ["order-1", "order-2"] {
+        assert!(wallet.pay(setup.payment(id, 100)).await.unwrap_err().cannot_send(), "{id}");
+        assert_eq!(wallet.status(id).await.unwrap(), None);
+
+        faucet.pay(Payment::new(new.address(), 101)).await.unwrap();
+        wallet.pay(setup.payment(id, 100)).await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_leaves_wal_mode_with_its_records() {
+    let setup = Setup::new().await;
+    let paid = setup.replica().await.pay(setup.payment("order", 100)).await.unwrap();
+    let mode = |statement: &str| {
+        let database = rusqlite::Connection::open(setup.devnet.path("store.db")).unwrap();
+        database.query_one(statement, [], |row| row.get::<_, String>(0)).unwrap()
+    };
+    assert_eq!(mode("PRAGMA journal_mode = WAL"), "wal");
+
+    assert_eq!(setup.replica().await.pay(setup.payment("order", 100)).await.unwrap(), paid);
+    assert_ne!(mode("PRAGMA journal_mode"), "wal");
 }

@@ -59,7 +59,7 @@ async fn the_members_restart_a_chain_that_has_lost_two_clusters() -> Result<()> 
     let rebuilt = &mut members[3];
     rebuilt.wait_vote_above(from).await?;
     rebuilt.select_node().await?;
-    rebuilt.shell.run(&format!("OWNER={}", "07".repeat(32)));
+    rebuilt.shell.run(&format!("OWNER={}", bizra_test_support::RECIPIENT));
     rebuilt.run(&page.fund);
     check_limit("from the loss of two clusters until a payment is finalized", started.elapsed(), RECOVERY_MAX);
     chain.wait_all_voting().await?;

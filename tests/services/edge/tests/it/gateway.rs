@@ -7,6 +7,7 @@ use std::sync::{Mutex, OnceLock};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use bizra_test_gateway::{Issuer, Key, Settings, Stack, base64, claims, program};
+use bizra_test_support::RECIPIENT;
 use bizra_test_support::http::{Answer, Client};
 use bizra_test_support::{HANG_TIMEOUT, Progress, named, wait, wait_for_count};
 use bytes::Bytes;
@@ -420,14 +421,14 @@ fn a_payment_keeps_its_trace_id_from_the_gateway_log_to_its_event() {
     let gateway = format!("http://{}", edge.stack.gateways[0]);
     let key = edge.account_key();
     // Pay with the CLI, which uses gRPC.
-    let to = "07".repeat(32);
-    bizra(&token, &["tx", "send", "--key", &key, "--to", &to, "--amount", "3", "--wait", "--node", &gateway]);
-    assert_eq!(bizra(&token, &["account", &to, "--node", &gateway])["balance"], "3");
+    let to = RECIPIENT;
+    bizra(&token, &["tx", "send", "--key", &key, "--to", to, "--amount", "3", "--wait", "--node", &gateway]);
+    assert_eq!(bizra(&token, &["account", to, "--node", &gateway])["balance"], "3");
 
     // Pay with HTTP alone, in a trace that the client has started.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let mut client = Client::new(edge.stack.gateways[0], Some(&token));
-    let payment = signed(edge, &mut client, &runtime, &to);
+    let payment = signed(edge, &mut client, &runtime, to);
     let trace = "0af7651916cd43dd8448eb211c80319c";
     let parent = format!("00-{trace}-b7ad6b7169203331-01");
     let headers = [("content-type", "application/json"), ("traceparent", parent.as_str())];
@@ -483,7 +484,11 @@ fn a_client_generated_from_the_openapi_document_can_pay() {
     ]);
     assert!(!format!("{printed}{warned}").contains("arning"), "{printed}{warned}");
 
-    std::fs::write(file("payment.json"), signed(edge, &mut client, &runtime, &"08".repeat(32))).unwrap();
+    std::fs::write(
+        file("payment.json"),
+        signed(edge, &mut client, &runtime, "bizra132yw8ht5p8cetl2jmvknewjawt9xwzdlrk2pyxlnwjyqrdq0dawq5dznpm"),
+    )
+    .unwrap();
     let gateway = format!("http://{}", edge.stack.gateways[0]);
     let script = "../../../examples/pay.py";
     let (receipt, _) = python(&[script, &gateway, &token, &file("payment.json")]);

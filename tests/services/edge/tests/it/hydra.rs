@@ -7,6 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use bizra_test_gateway::{Settings, Stack};
+use bizra_test_support::RECIPIENT;
 use bizra_test_support::http::Client;
 use bizra_test_support::{Process, Progress, free_port, named, wait};
 use http::Method;
@@ -98,7 +99,7 @@ async fn a_machine_pays_with_client_credentials_and_keeps_working_during_key_rot
             "tx",
             "send",
             "--to",
-            &"07".repeat(32),
+            RECIPIENT,
             "--amount",
             "3",
             "--wait",

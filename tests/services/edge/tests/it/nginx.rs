@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::process::Command;
 
 use bizra_test_gateway::{Settings, Stack};
-use bizra_test_support::{HANG_TIMEOUT, Process, free_port, named, wait};
+use bizra_test_support::{HANG_TIMEOUT, Process, RECIPIENT, free_port, named, wait};
 use serde_json::json;
 
 #[test]
@@ -29,7 +29,7 @@ fn a_single_event_passes_through_nginx() {
     let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
     assert!(lines.any(|line| line.starts_with("id:")), "the stream did not open");
     let mut payment = Command::new(node);
-    payment.args(["tx", "send", "--amount", "250", "--to", &"07".repeat(32), "--node", &stack.grpc().0[0], "--key"]);
+    payment.args(["tx", "send", "--amount", "250", "--to", RECIPIENT, "--node", &stack.grpc().0[0], "--key"]);
     assert!(payment.arg(stack.devnet().join("account.key")).output().unwrap().status.success());
     assert!(lines.any(|line| line == "event: Transferred"), "the stream ended");
 }

@@ -5,6 +5,7 @@ use std::process::Command;
 
 use bizra_test_services::Chain;
 use bizra_test_services::monitoring::Jaeger;
+use bizra_test_support::RECIPIENT;
 use bizra_test_support::devnet::Service;
 use bizra_test_support::{http, named, wait};
 use serde_json::{Value, json};
@@ -15,7 +16,7 @@ fn a_payments_trace_links_to_its_blocks_spans_on_every_node() {
     let jaeger = Jaeger::start();
     let chain = Chain::start_traced(Some(&jaeger.collector()));
     let mut sign = Command::new(named("BIZRA_NODE_BINARY"));
-    sign.args(["tx", "sign", "--key", &chain.key(), "--to", &"07".repeat(32), "--amount", "3", "--nonce", "0"]);
+    sign.args(["tx", "sign", "--key", &chain.key(), "--to", RECIPIENT, "--amount", "3", "--nonce", "0"]);
     let signed = sign.args(["--chain-id", "devnet", "--expiry-height", "1000"]).output().unwrap();
     assert!(signed.status.success(), "{}", String::from_utf8_lossy(&signed.stderr));
     let signed = json!({"transaction": String::from_utf8(signed.stdout).unwrap().trim()}).to_string();

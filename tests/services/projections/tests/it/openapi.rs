@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use bizra_test_services::{Chain, Postgres, wait_for_write};
+use bizra_test_support::RECIPIENT;
 use bizra_test_support::named;
 
 use crate::scenario;
@@ -13,7 +14,7 @@ async fn the_rest_api_conforms_to_its_description() {
     let (chain, postgres, folder) = (Chain::start(), Postgres::start(), tempfile::tempdir().unwrap());
     let (_projection, port) =
         chain.monitored_projection(&["postgres", "--database", &postgres.url(), "--listen", chain.history()]);
-    chain.owner(&["tx", "send", "--to", &"07".repeat(32), "--amount", "1", "--memo", "104729", "--wait"]);
+    chain.owner(&["tx", "send", "--to", RECIPIENT, "--amount", "1", "--memo", "104729", "--wait"]);
     scenario::run(chain.devnet.url(4), chain.key()).await;
     wait_for_write(&[port]);
     let mut fuzzer = Command::new("python3");

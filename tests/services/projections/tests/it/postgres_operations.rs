@@ -1,6 +1,7 @@
 //! Tests the PostgreSQL projection with the settings and faults of production servers.
 
 use bizra_test_services::{Chain, PgBouncer, Postgres, kill, wait_for_cause, wait_for_lag, wait_for_write};
+use bizra_test_support::RECIPIENT;
 use bizra_test_support::certificates::PrivateCa;
 use bizra_test_support::{Progress, wait};
 use serde_json::Value;
@@ -101,8 +102,8 @@ async fn the_writer_survives_a_long_reader_and_a_frozen_backend_and_reports_an_o
 
 /// Pays with a memo, and returns the path that reads the recipient's history as of that payment.
 fn pay(chain: &Chain, memo: &str) -> String {
-    let recipient = "07".repeat(32);
-    chain.owner(&["tx", "send", "--to", &recipient, "--amount", "1", "--memo", memo, "--wait"]);
+    let recipient = RECIPIENT;
+    chain.owner(&["tx", "send", "--to", recipient, "--amount", "1", "--memo", memo, "--wait"]);
     let height = &serde_json::from_str::<Value>(&chain.devnet.get(0, "/v1/chain").unwrap().1).unwrap();
     format!("/v1/accounts/{recipient}/transactions?minHeight={}", height["finalizedHeight"])
 }

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use bizra_test_services::Postgres;
+use bizra_test_support::RECIPIENT;
 use bizra_test_support::devnet::{Devnet, Launcher};
 use bizra_test_support::{HANG_TIMEOUT, Process, Progress, free_port, named, repository};
 use serde_json::Value;
@@ -157,7 +158,7 @@ async fn a_released_projection_keeps_its_rows_and_readers_and_then_projects_asse
     let mut progress = Progress::new("protocol version 5");
     while client.query(is_active, &[]).await.unwrap().is_empty() {
         progress.observe(());
-        scenario::pay(&node, &key, &"07".repeat(32), 1);
+        scenario::pay(&node, &key, RECIPIENT, 1);
     }
     reach(&client, scenario::run(node.clone(), key).await).await;
     postgres_assets::compare(&node, &client).await;

@@ -145,7 +145,7 @@ pub(crate) fn pay(node: &str, key_file: &str, recipient: &str, amount: u64) {
 /// Funds the sponsor from the account of `key_file`, sends each transaction in its own block, and returns the last
 /// height. The chain must not have any assets yet.
 pub(crate) async fn run(node: String, key_file: String) -> i64 {
-    tokio::task::block_in_place(|| pay(&node, &key_file, &address(SPONSOR).to_string(), 1_000));
+    tokio::task::block_in_place(|| pay(&node, &key_file, &address(SPONSOR).to_bech32m(), 1_000));
     let mut ledger = LedgerClient::connect(node).await.unwrap();
     let chain = ledger.get_chain(v1::GetChainRequest {}).await.unwrap().into_inner();
     let envelope = Envelope::new(Digest(decode_hex(&chain.genesis_hash).unwrap()), ACCOUNTS.map(address));

@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use bizra_test_services::{PgBouncer, Postgres};
+use bizra_test_support::RECIPIENT;
 use bizra_test_support::certificates::PrivateCa;
 use bizra_test_support::devnet::{Devnet, Launcher};
 use bizra_test_support::named;
@@ -27,17 +28,13 @@ impl Payer {
     }
 
     fn pay(&self, id: &str, store: &str) -> Result<(), String> {
-        self.run(&["tx", "send", "--to", &recipient(), "--amount", "100", "--wait", "--id", id, "--exclusive"], store)
+        self.run(&["tx", "send", "--to", RECIPIENT, "--amount", "100", "--wait", "--id", id, "--exclusive"], store)
     }
 
     fn assert_paid(&self, total: &str) {
-        let (_, account) = self.0.get(0, &format!("/v1/accounts/{}", recipient())).unwrap();
+        let (_, account) = self.0.get(0, &format!("/v1/accounts/{}", RECIPIENT)).unwrap();
         assert_eq!(serde_json::from_str::<Value>(&account).unwrap()["balance"], total);
     }
-}
-
-fn recipient() -> String {
-    "07".repeat(32)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,5 +1,5 @@
-//! Checks a plan against the chain. What would stop the whole payout is an error, and what concerns single rows is a
-//! warning.
+//! Checks a plan against the chain. A probably mistyped recipient is an error, and so is what would stop the whole
+//! payout. What would fail single rows is a warning.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -8,9 +8,9 @@ use bizra_proto::capacity::Capacity;
 use bizra_transaction::Address;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
-use super::id;
 use super::input::Row;
 use super::plan::{Plan, State};
+use super::{id, refusal};
 use crate::arguments::Entered;
 use crate::output::progress;
 use crate::signing::keyring::{Keyring, current_keys};
@@ -117,10 +117,11 @@ impl Checks<'_> {
         Err(CliError::failed(obstacle))
     }
 
-    /// Reviews each recipient of a new payment once.
-    pub(super) async fn recipients(&self, costs: &Costs) -> Result<Vec<String>, CliError> {
+    /// Reviews each recipient of a new payment once. One without a checksum is never skipped.
+    pub(super) async fn recipients(&self, costs: &Costs, skips_checksummed: bool) -> Result<Vec<String>, CliError> {
         let mut seen = HashSet::new();
-        let rows: Vec<_> = self.plan.new_rows().filter(|row| seen.insert(row.recipient)).collect();
+        let due = self.plan.new_rows().filter(|row| !(skips_checksummed && row.is_checksummed));
+        let rows: Vec<_> = due.filter(|row| seen.insert(row.recipient)).collect();
         if rows.len() >= MANY_RECIPIENTS {
             progress(format_args!("checking {} recipients", rows.len()));
         }
@@ -132,8 +133,8 @@ impl Checks<'_> {
         let asset = self.asset.map(|asset| (self.plan.currency.id, asset));
         let review = |(number, entered): (usize, Entered)| async move {
             let is_new = must_count && retry(|| self.is_new(entered.address)).await?;
-            let warnings = retry(|| review::recipient(self.client, self.plan.payer, asset, entered)).await?;
-            Ok::<_, ClientError>((number, is_new, warnings))
+            let found = review::recipient(self.client, self.plan.payer, asset, entered).await?;
+            Ok::<_, ClientError>((number, is_new, found))
         };
         let entered = |row: &Row| (row.number, Entered { address: row.recipient, is_checksummed: row.is_checksummed });
         let entered: Vec<_> = rows.into_iter().map(entered).collect();
@@ -145,12 +146,18 @@ impl Checks<'_> {
             ))
         };
         let mut warnings = Vec::new();
+        let mut mistakes = Vec::new();
         let mut new = 0;
         while let Some((number, is_new, found)) = reviews.try_next().await.map_err(unchecked)? {
-            warnings.extend(found.iter().map(|warning| format!("row {number}: {warning}")));
+            mistakes.extend(found.mistake.map(|mistake| format!("row {number}: {mistake}")));
+            warnings.extend(found.warnings.iter().map(|warning| format!("row {number}: {warning}")));
             if is_new {
                 new += 1;
             }
+        }
+
+        if !mistakes.is_empty() {
+            return Err(refusal("some recipients may be mistyped", mistakes));
         }
 
         if exceeds_capacity(new) {

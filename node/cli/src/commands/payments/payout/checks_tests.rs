@@ -38,15 +38,19 @@ fn the_recipients_are_checked_although_a_busy_node_refuses_some_queries() {
     let address = owner_key::address(&owner_key::create(&key).unwrap()).to_string();
 
     // An address without a checksum is looked up.
-    let row = |number: u8| format!("row-{number},{},1\n", owner_key::address(&SigningKey::from([number; 32])));
-    let rows: String = (1..=RECIPIENTS).map(row).collect();
+    let recipient = |number: u8| owner_key::address(&SigningKey::from([number; 32])).to_string();
+    let recipients: Vec<_> = (1..=RECIPIENTS).map(recipient).collect();
+    let rows =
+        recipients.iter().map(|recipient| format!("row-{recipient},{recipient},1")).collect::<Vec<_>>().join("\n");
     let sheet = folder.path().join("may.csv");
     std::fs::write(&sheet, format!("id,recipient,amount\n{rows}")).unwrap();
 
     let runtime = Builder::new_multi_thread().max_blocking_threads(1).enable_all().build().unwrap();
     runtime.block_on(async {
-        let node = OneNode::start(vec![GenesisAccount { address, balance: "100".to_owned() }]).await;
-        let options = format!("--asset 0 --unit base-units --dry-run --key {} --node {}", key.display(), node.grpc);
+        let fund = |address| GenesisAccount { address, balance: "100".to_owned() };
+        let node = OneNode::start(recipients.into_iter().chain([address]).map(fund).collect()).await;
+        let options =
+            format!("--asset 0 --batch may --unit base-units --dry-run --key {} --node {}", key.display(), node.grpc);
         let line = format!("bizra payout {} {options}", sheet.display());
         let command = CommandLine::read(line.split(' ').map(Into::into)).unwrap().command;
 

@@ -49,6 +49,3 @@ pub(super) fn batch(name: &str) -> Result<String, String> {
 pub(super) fn stored(batch: &str, key: &str, attempt: u32) -> String {
     format!("payout/{batch}/{key}/{attempt}")
 }
-
-/// An ID that the store holds, without a payment, once a payout of the account has used another batch than the default.
-pub(super) const NAMED_BATCH_MARKER: &str = "payout-named-batch";

@@ -47,7 +47,6 @@ use summary::Summary;
 const FILE_MAX_BYTES: u64 = 128 << 20;
 /// The most rows that a message lists.
 const LISTED_MAX: usize = 20;
-const DEFAULT_BATCH: &str = "default";
 
 /// Arguments of `payout`.
 #[derive(Args, Clone, Debug)]
@@ -58,9 +57,10 @@ pub struct PayoutCommand {
     /// Number of the asset to pay in. 0 is the chain's coin.
     #[arg(long, value_name = "NUMBER", value_parser = asset_number)]
     asset: AssetId,
-    /// Each ID is paid once in a batch. Name a new batch to reuse IDs. Defaults to `default`.
+    /// Each ID is paid once in a batch.
+    /// Give each payout its own, such as its month, and repeat it to continue that payout.
     #[arg(long, value_name = "NAME", value_parser = id::batch)]
-    batch: Option<String>,
+    batch: String,
     /// The result file. Defaults to `NAME.result.csv` for `NAME.csv`.
     #[arg(long, value_name = "FILE")]
     result: Option<PathBuf>,
@@ -79,7 +79,7 @@ pub struct PayoutCommand {
     /// Continue a payout without its result file.
     #[arg(long)]
     resume: bool,
-    /// Do not query each recipient first, as behind a rate limit.
+    /// Do not query the recipients in the bizra1 form first, as behind a rate limit.
     #[arg(long)]
     skip_recipient_checks: bool,
     #[command(flatten)]
@@ -114,13 +114,12 @@ impl PayoutCommand {
         let currency = Currency { id: self.asset, definition: asset.map(|asset| asset.definition) };
         let Input { rows, skipped_rows, mut warnings } =
             input::read(&bytes, &currency, &self.format).map_err(|problems| self.invalid_input(&bytes, problems))?;
-        let batch = self.batch.as_deref().unwrap_or(DEFAULT_BATCH);
-        let mut plan = Plan::new(keys.account, currency, batch.to_owned(), rows);
+        let mut plan = Plan::new(keys.account, currency, self.batch.clone(), rows);
 
         let has_store = self.store.exists(&self.signing)?;
         let store = if has_store { Some(self.store.open(&self.signing).await?) } else { None };
         let result = self.open_result(&file)?;
-        let added_rows = self.continue_earlier_runs(&mut plan, store.as_ref(), &result).await?;
+        self.continue_earlier_runs(&mut plan, store.as_ref(), &result).await?;
         let before = Summary::of(&plan, earlier_date(&client, &plan).await);
 
         introduce(&plan, asset, skipped_rows);
@@ -130,14 +129,12 @@ impl PayoutCommand {
             warnings.extend(
                 self.review(&Checks { client: &client, keys: &keys, plan: &plan, asset }, store.as_ref()).await?,
             );
-            let mut reuse = self.reuse_warning(&before, added_rows);
-            reuse.extend(self.missing_batch_warning(&plan, store.as_ref()).await?);
             if self.dry_run {
-                prompt::warn(&[warnings, reuse].concat());
+                prompt::warn(&warnings);
                 return self.output.print(&before.with_payments(&plan), Summary::text);
             }
             prompt::warn(&shorten(warnings));
-            self.ask_to_pay(&before, &reuse)?;
+            self.ask_to_pay(&before)?;
         }
 
         let (store, result) = match store {
@@ -189,20 +186,18 @@ impl PayoutCommand {
         ResultFile::open(&path, &input.metadata().map_err(CliError::failed)?)
     }
 
-    /// Returns the number of rows that the file has gained since its last result.
     async fn continue_earlier_runs(
         &self,
         plan: &mut Plan,
         store: Option<&Store>,
         result: &ResultFile,
-    ) -> Result<usize, CliError> {
+    ) -> Result<(), CliError> {
         if let Some(store) = store {
             plan.load(store).await?;
         }
         result.check(plan, store).await?;
 
         let used = plan.rows(|state| *state != State::New).count();
-        let added_rows = if result.is_new() { 0 } else { result.added_rows(plan) };
         if self.retry_failed {
             plan.retry(State::is_refused);
         }
@@ -226,7 +221,7 @@ impl PayoutCommand {
                 "no payout of this file has begun; pass the same --batch, --store and --result as for the payout",
             ));
         }
-        Ok(added_rows)
+        Ok(())
     }
 
     /// Fails if the payout cannot be paid, and returns the warnings.
@@ -247,41 +242,16 @@ impl PayoutCommand {
         if costs.fees > 0 {
             progress(format_args!("fees     {} base units of the coin, plus charges for new recipients", costs.fees));
         }
-        if !self.skip_recipient_checks {
-            warnings.extend(checks.recipients(&costs).await?);
-        }
+        warnings.extend(checks.recipients(&costs, self.skip_recipient_checks).await?);
         warnings.extend(checks::rows(checks.plan));
         Ok(warnings)
     }
 
-    /// Next month's sheet can be this month's with one more row. Its other rows then count as paid.
-    fn reuse_warning(&self, before: &Summary, added_rows: usize) -> Vec<String> {
-        if self.batch.is_some() || added_rows == 0 || before.paid_earlier.rows == 0 {
-            return Vec::new();
-        }
-        vec![format!(
-            "the file has changed since earlier runs paid {}, the last {}. Those rows are NOT paid again. If this is a new \
-             payout, such as next month's, name a new --batch and --result",
-            before.paid_earlier, before.earlier_date
-        )]
-    }
-
-    /// A copy of a file that was paid in a named batch looks new in the default batch.
-    async fn missing_batch_warning(&self, plan: &Plan, store: Option<&Store>) -> Result<Option<String>, CliError> {
-        let Some(store) = store.filter(|_| self.batch.is_none() && plan.has_new_rows()) else { return Ok(None) };
-        let marker = store.status(plan.payer, id::NAMED_BATCH_MARKER).await.map_err(CliError::failed)?;
-
-        let warning = "an earlier payout of this account named a --batch, but this one does not. Rows that were paid in a \
-                       named batch are PAID AGAIN. Pass the batch of the payout that you continue, or name a new one";
-        Ok(marker.map(|_| warning.to_owned()))
-    }
-
-    fn ask_to_pay(&self, before: &Summary, reuse_warning: &[String]) -> Result<(), CliError> {
+    fn ask_to_pay(&self, before: &Summary) -> Result<(), CliError> {
         if before.pending.rows == 0 {
             prompt::warn(&["nothing is left to pay; if these are new payments, name a new --batch".to_owned()]);
             return Ok(());
         }
-        prompt::confirm(reuse_warning, self.confirm.yes)?;
         progress(before.text());
         prompt::ask(&format!("Pay {}?", before.pending), self.confirm.yes)
     }

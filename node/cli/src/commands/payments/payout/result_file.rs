@@ -81,12 +81,6 @@ impl ResultFile {
         self.earlier.is_empty()
     }
 
-    /// The number of new rows that the earlier result does not list.
-    pub(super) fn added_rows(&self, plan: &Plan) -> usize {
-        let listed: HashSet<_> = self.earlier.iter().map(|row| &row.stored_id).collect();
-        plan.stored_ids(|state| *state == State::New).iter().filter(|id| !listed.contains(id)).count()
-    }
-
     /// Fails unless the store and the plan continue the earlier result.
     pub(super) async fn check(&self, plan: &Plan, store: Option<&Store>) -> Result<(), CliError> {
         let states: HashMap<_, _> = plan.entries.iter().map(|entry| (plan.stored_id(entry), &entry.state)).collect();

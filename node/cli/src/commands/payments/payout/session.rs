@@ -8,7 +8,7 @@ use bizra_client::{Store, StoredPayment, Wallet};
 use super::plan::{Plan, State};
 use super::result_file::{Progress, ResultFile};
 use super::summary::{self, Summary, unfinished};
-use super::{DEFAULT_BATCH, PayoutCommand, delivery, id};
+use super::{PayoutCommand, delivery};
 use crate::output::prompt;
 use crate::signals::StopSignals;
 use crate::signing::keyring::Keyring;
@@ -85,11 +85,7 @@ impl Session<'_> {
     async fn begin(&self) -> Result<String, CliError> {
         // Canceling an unused ID stores it without a transaction. It ties the result file to this store and payer.
         let run = format!("payout-run/{:016x}", getrandom::u64().map_err(CliError::failed)?);
-        let mut markers = vec![run.clone()];
-        if self.plan.batch != DEFAULT_BATCH {
-            markers.push(id::NAMED_BATCH_MARKER.to_owned());
-        }
-        let stored = self.wallet.cancel_all(&markers, None).await;
+        let stored = self.wallet.cancel_all(std::slice::from_ref(&run), None).await;
         stored.map_err(|error| CliError::Failed(format!("cannot begin the payout: {error}")))?;
 
         self.result.write(&self.plan, &run, Progress::Running)?;

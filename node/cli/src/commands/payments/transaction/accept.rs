@@ -40,6 +40,7 @@ impl AcceptArgs {
     pub(super) async fn run(self) -> Result<(), CliError> {
         let keys = self.signing.open(self.sponsor.as_deref())?;
         let store = self.store.open_existing(&self.signing).await?;
+        let name = store.name();
         let builder = keys.wallet(self.node.connect().await?)?.store(store).only_requested();
         let wallet = builder.open().await.map_err(CliError::failed)?;
 
@@ -49,7 +50,7 @@ impl AcceptArgs {
         wallet.accept_nonces(through).await.map_err(CliError::failed)?;
 
         let sender = keys.sender.to_bech32m();
-        let shown = json!({"sender": sender, "through": through});
-        self.output.print(&shown, |_| format!("accepted the nonces of {sender} through {through}"))
+        let shown = json!({"sender": sender, "through": through, "store": name});
+        self.output.print(&shown, |_| format!("accepted the nonces of {sender} through {through} for the store {name}"))
     }
 }

@@ -137,7 +137,7 @@ impl ShowArgs {
         if let Some(prepared) = read_prepared(&self.file)? {
             let transaction = prepared.decode().map_err(CliError::failed)?;
             let client = self.node.connect_for(&transaction).await?;
-            return review::show_prepared(&transaction, &[], None, client.as_ref(), self.output).await;
+            return review::show_prepared(&transaction, None, client.as_ref(), self.output).await;
         }
 
         let signed = read_signed(&self.file)?;

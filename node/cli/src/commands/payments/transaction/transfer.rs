@@ -50,11 +50,12 @@ impl TransferArgs {
         match (&self.actions, &self.to, units) {
             (Some(file), ..) => {
                 let (actions, entered) = read_actions(file, sender)?;
-                Content::new(AnyAction::Atomic { actions, memo }, entered)
+                Ok(Content { action: AnyAction::Atomic { actions, memo }, entered })
             }
             (None, Some(to), Some(units)) => {
                 let recipient = account::entered(to)?;
-                Content::new(payment_action(sender, self.asset, recipient.address, units, memo), vec![recipient])
+                let action = payment_action(sender, self.asset, recipient.address, units, memo);
+                Ok(Content { action, entered: vec![recipient] })
             }
             (None, ..) => Err(CliError::failed("specify --to and --amount, or --actions")),
         }
@@ -73,13 +74,5 @@ fn read_actions(file: &Path, sender: Address) -> Result<(Vec<PartyAction>, Vec<E
             .map_err(|error| CliError::Failed(format!("{}: action {index}: {error}", folder::absolute(file).display())))
     };
     let actions = documents.iter().enumerate().map(read).collect::<Result<_, _>>()?;
-    Ok((actions, documents.iter().flat_map(addresses_in).collect()))
-}
-
-fn addresses_in(value: &Value) -> Vec<Entered> {
-    match value {
-        Value::Object(fields) => fields.values().flat_map(addresses_in).collect(),
-        Value::String(text) => text.parse().into_iter().collect(),
-        _ => Vec::new(),
-    }
+    Ok((actions, documents.iter().flat_map(Entered::all_in).collect()))
 }

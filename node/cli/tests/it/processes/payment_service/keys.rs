@@ -184,13 +184,42 @@ async fn a_lost_store_pays_nothing_and_calls_no_key_unused_until_its_nonces_are_
     let store = setup.devnet.path("empty.db");
     setup.start(&["--store", &store]);
     for answer in [setup.pay("paid", 1).await, setup.get("/v1/payments/paid").await, setup.cancel("paid").await] {
-        assert!(problem(&answer, 500, "UnknownNonces").contains("accept-nonces --through 0"));
+        let remedy = format!("accept-nonces --through 0` for the store {store}");
+        assert!(problem(&answer, 500, "UnknownNonces").contains(&remedy));
     }
     problem(&setup.get("/readyz").await, 503, "UnknownNonces");
     assert_eq!(Metrics::scrape(setup.monitoring_port).unwrap().count("bizra_wallet_unknown_nonces", &[]), 1);
 
     let (key, node) = (setup.devnet.path("service.key"), setup.devnet.url(0));
-    run(&["tx", "accept-nonces", "--through=0", "--key", &key, "--store", &store, "--node", &node]).unwrap();
+    let accepted = run(&["tx", "accept-nonces", "--through=0", "--key", &key, "--store", &store, "--node", &node]);
+    assert!(accepted.unwrap().contains(&store));
     success(&setup.pay("new", 10).await);
     assert_eq!(setup.received(), 11);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_service_that_was_started_for_a_new_keys_own_address_gives_no_outcome() {
+    let mut setup = Setup::serving(&[]);
+    success(&setup.pay("paid", 250).await);
+
+    let key = setup.devnet.path("service.key");
+    std::fs::remove_file(&key).unwrap();
+    let address = run(&["keygen", "--out", &key]).unwrap();
+    setup.start(&[]);
+
+    for answer in [setup.pay("paid", 250).await, setup.cancel("paid").await, setup.get("/v1/payments/paid").await] {
+        assert!(problem(&answer, 503, "CannotSend").contains(address.trim()));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hex_recipient_is_paid_only_if_the_chain_knows_it() {
+    let setup = Setup::serving(&[]);
+    let hex = RECIPIENT.parse::<bizra_transaction::Address>().unwrap().to_string();
+    let request = json!({"recipient": hex, "asset": 0, "amount": "5"});
+    assert!(problem(&setup.request("hex", &request).await, 400, "BadRequest").contains("has no checksum"));
+
+    success(&setup.pay("first", 1).await);
+    success(&setup.request("hex", &request).await);
+    assert_eq!(setup.received(), 6);
 }
