@@ -85,7 +85,7 @@ async fn compare_transactions(node: &str, client: &Client) {
     let mut ledger = LedgerClient::connect(node.to_owned()).await.unwrap();
     let chain = ledger.get_chain(v1::GetChainRequest {}).await.unwrap().into_inner();
     let minimum_fee = chain.policy.unwrap().minimum_fee.cast_signed();
-    let charged = "SELECT nonce, fee - $2 FROM bizra.transactions WHERE memo = $1 AND fee <> $2 ORDER BY 1";
+    let charged = "SELECT nonce, fee - $2::int8 FROM bizra.transactions WHERE memo = $1 AND fee <> $2::int8 ORDER BY 1";
     assert_eq!(text(client, charged, &[&MEMO, &minimum_fee]).await, "(0,27) (4,2) (7,1) (10,8) (11,8)");
 
     let history = "SELECT nonce, incoming FROM bizra.account_transactions JOIN bizra.transactions USING (height, index)

@@ -32,7 +32,7 @@ impl Payer {
     }
 
     fn assert_paid(&self, total: &str) {
-        let (_, account) = self.0.get(0, &format!("/v1/accounts/{}", RECIPIENT)).unwrap();
+        let (_, account) = self.0.get(0, &format!("/v1/accounts/{RECIPIENT}")).unwrap();
         assert_eq!(serde_json::from_str::<Value>(&account).unwrap()["balance"], total);
     }
 }
@@ -67,7 +67,7 @@ async fn a_database_has_one_store_whatever_the_role() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_documented_url_verifies_the_server_and_connection_errors_name_it() {
+async fn the_documented_url_verifies_the_server_and_connection_errors_name_their_remedy() {
     let payer = Payer::start();
     let postgres = Postgres::start();
     let url = |query: &str| format!("{}?{query}", postgres.url());
@@ -76,9 +76,13 @@ async fn the_documented_url_verifies_the_server_and_connection_errors_name_it() 
 
     let other_ca = PrivateCa::default();
     let impostor = url(&format!("sslmode=verify-full&sslrootcert={}", other_ca.file().display()));
-    for store in [impostor, url("sslmode=require"), verified.replace("127.0.0.1", "localhost")] {
+    for (store, remedy) in [
+        (impostor, "provide the server's CA certificate"),
+        (url("sslmode=require"), "sslmode=verify-full&sslrootcert="),
+        (verified.replace("127.0.0.1", "localhost"), "a subjectAltName for the host"),
+    ] {
         let error = payer.pay("order", &store).unwrap_err();
-        assert!(error.contains("certificate") && error.contains("sslmode=verify-full&sslrootcert="), "{error}");
+        assert!(error.contains("certificate") && error.contains(remedy), "{error}");
     }
     payer.assert_paid("100");
 }
