@@ -1,4 +1,4 @@
-//! Refuses an address that is probably mistyped. Nobody can undo such a mistake, so no option overrides this.
+//! Refuses an address that is probably mistyped. Such a mistake is permanent, so no option overrides this.
 
 use bizra_client::{Client, ClientError, Holding, retry};
 use bizra_transaction::{Address, AnyAction};
@@ -7,7 +7,7 @@ use super::mentions::{Mention, mentions};
 use crate::arguments::Entered;
 
 /// A role is renounced by assigning it to this address.
-const NOBODY: Address = Address([0; 32]);
+const RENOUNCED: Address = Address([0; 32]);
 
 /// Returns the first probable mistake among the addresses of a transaction.
 pub(crate) async fn mistake(
@@ -32,7 +32,7 @@ pub(super) async fn check(
 ) -> Result<Option<String>, ClientError> {
     let Mention { role, address, .. } = mention;
     let is_role = matches!(role, "administrator" | "minter" | "controller");
-    if is_role && address == NOBODY {
+    if is_role && address == RENOUNCED {
         return Ok(None);
     }
 

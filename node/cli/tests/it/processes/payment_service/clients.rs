@@ -104,7 +104,7 @@ fn the_go_example_pays_once() {
 async fn the_api_conforms_to_its_description() {
     let setup = Setup::serving(&[]);
     let document: Value = setup.get("/v1/openapi.json").await.json();
-    assert_eq!(document["paths"].as_object().unwrap().len(), 7, "{document}");
+    assert_eq!(document["paths"].as_object().unwrap().len(), 8, "{document}");
 
     let settings = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/processes/payment_service");
     let packages = named("BIZRA_SCHEMATHESIS");
